@@ -45,7 +45,7 @@ impl Inline {
             match job {
                 _ if worker.has_failed() => {}
                 Job::Restore(..) => done.extend(self.run_on_thread(job).map(Done::Failed)),
-                _ => done.push(worker.run(job)),
+                _ => done.extend(worker.dispatch(job)),
             }
         }
         if self.closed && self.worker.take().is_some() {

@@ -9,6 +9,7 @@ mod results;
 mod snapshot_channel;
 mod snapshot_chunks;
 mod thread;
+mod views;
 mod worker;
 
 use alloc::sync::Arc;
@@ -19,7 +20,8 @@ use results::Results;
 pub(crate) use snapshot_channel::{ChunkSender, MAX_CHUNKS};
 pub(crate) use snapshot_chunks::SnapshotChunks;
 use thread::Thread;
-pub(crate) use worker::{AppliedEntries, Done, Job, Worker};
+use views::Views;
+pub(crate) use worker::{AppliedEntries, Done, Job, Query, View, Worker};
 
 use synod_core::Instant;
 
@@ -49,8 +51,15 @@ pub(crate) struct Applier {
 
 impl Applier {
     /// Starts the state machine.
-    pub(crate) fn start(on: ApplyOn, name: &str, worker: Worker) -> Result<Self, NodeError> {
+    pub(crate) fn start(on: ApplyOn, name: &str, mut worker: Worker) -> Result<Self, NodeError> {
         let results = Arc::new(Results::default());
+        for mut view in worker.unstarted_views.drain(..) {
+            let results = Arc::clone(&results);
+            let answer = move |query: Query| results.push(query.answer(&mut view));
+            let started = worker.views.get_or_insert_with(Views::new).spawn(answer);
+            started.map_err(|error| NodeError::Thread(format!("a view: {error}")))?;
+        }
+
         let runner = match on {
             ApplyOn::Thread => Runner::Thread(Thread::start(name, worker, Arc::clone(&results))?),
             ApplyOn::Driver => Runner::Driver(Inline::new(name, worker, Arc::clone(&results))),

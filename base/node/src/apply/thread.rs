@@ -197,8 +197,10 @@ fn work(mut worker: Worker, queue: &Queue, results: &Results) {
                     }
                     results.append(&mut worker.apply_together(&runs));
                     for query in queries {
-                        if !worker.has_failed() {
-                            results.push(worker.run(query));
+                        if !worker.has_failed()
+                            && let Some(done) = worker.dispatch(query)
+                        {
+                            results.push(done);
                         }
                     }
                 }
@@ -213,7 +215,7 @@ fn work(mut worker: Worker, queue: &Queue, results: &Results) {
                     }
                 }
                 Job::Query(..) => {
-                    answers.push(worker.run(job));
+                    answers.extend(worker.dispatch(job));
                     if answers.len() >= pace.batch {
                         results.append(&mut answers);
                         pace.after();

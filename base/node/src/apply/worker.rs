@@ -8,9 +8,10 @@ use bytes::Bytes;
 use synod_core::machine::Ticket;
 use synod_core::replicated_log::{Committed, EntryKind, FailStop, SnapshotMeta};
 use synod_core::session::SessionTable;
-use synod_core::{Chunks, LogIndex, Refusal, StateMachine, StateMachineError};
+use synod_core::{Chunks, Instant, LogIndex, Refusal, StateMachine, StateMachineError};
 
 use super::snapshot_channel::ChunkReceiver;
+use super::views::Views;
 use crate::NodeError;
 use crate::handle::request::{BackupResult, ReadResult};
 use crate::handle::{HELD, ReadError, ReadResponse};
@@ -19,7 +20,7 @@ use crate::mailbox::Promise;
 /// A job for the state machine. Jobs are done in order.
 pub(crate) enum Job {
     Apply(Committed),
-    Query(Bytes, Promise<ReadResult>),
+    Query(Query),
     /// Freezes the state for a snapshot.
     Freeze,
     /// Freezes the state for a backup.
@@ -27,13 +28,24 @@ pub(crate) enum Job {
     Restore(SnapshotMeta, ChunkReceiver),
 }
 
+/// A query whose read the log has confirmed.
+pub(crate) struct Query {
+    pub(crate) bytes: Bytes,
+    pub(crate) promise: Promise<ReadResult>,
+    /// The time at which the log has accepted the read.
+    pub(crate) since: Instant,
+}
+
+/// A function that answers queries beside the state machine.
+pub(crate) type View = Box<dyn FnMut(&Bytes) -> ReadResponse + Send>;
+
 /// The result of a job, or of a part of it.
 pub(crate) enum Done {
     Applied(AppliedEntries),
     /// This many entries were not applied, because there is no state until the next snapshot. The
     /// ticket is that of the first entry, if they were proposed on this node.
     Skipped(Option<Ticket>, usize),
-    Answered(Promise<ReadResult>, ReadResult),
+    Answered(Query, ReadResult),
     Frozen(LogIndex, Result<Chunks, StateMachineError>),
     Backup(Promise<BackupResult>, BackupResult),
     /// The restore has taken a chunk, so there is room for another.
@@ -63,6 +75,9 @@ pub(crate) struct AppliedEntries {
 
 /// The state machine and its progress.
 pub(crate) struct Worker {
+    pub(crate) unstarted_views: Vec<View>,
+    /// Dropped before the machine, because the last connection to a database cleans up its files.
+    pub(super) views: Option<Views<Query>>,
     machine: Box<dyn StateMachine + Send>,
     applied: LogIndex,
     /// Whether a restore was interrupted, so that there is no state until the next one.
@@ -75,6 +90,8 @@ impl Worker {
     pub(crate) fn new(machine: Box<dyn StateMachine + Send>) -> Self {
         let applied = machine.applied();
         Self {
+            unstarted_views: Vec::new(),
+            views: None,
             machine,
             applied,
             void: false,
@@ -176,6 +193,17 @@ impl Worker {
         })
     }
 
+    /// Passes a query to the views, if there are any. Otherwise does the job.
+    pub(super) fn dispatch(&mut self, job: Job) -> Option<Done> {
+        match (job, &self.views) {
+            (Job::Query(query), Some(views)) if !self.void => {
+                views.queue.send(query).ok();
+                None
+            }
+            (job, _) => Some(self.run(job)),
+        }
+    }
+
     /// Does a job.
     pub(super) fn run(&mut self, job: Job) -> Done {
         let done = self.try_run(job);
@@ -186,22 +214,10 @@ impl Worker {
         match job {
             Job::Apply(committed) => self.apply(&committed, 0, committed.entries.len()),
             // There is no state that could answer.
-            Job::Query(_, promise) if self.void => Done::Answered(promise, Err(ReadError::Unknown)),
-            Job::Query(query, promise) => guarded(|| {
-                let response = self.machine.query(&query);
-                drop(query);
-                // A read changes nothing, so it can be refused even now.
-                let answer = match promise.try_hold(response.len()) {
-                    Ok(()) => Ok(ReadResponse {
-                        response,
-                        index: self.applied,
-                    }),
-                    Err(limit) => {
-                        let refusal = Refusal::Busy { what: HELD, limit };
-                        Err(ReadError::Refused(refusal))
-                    }
-                };
-                Done::Answered(promise, answer)
+            Job::Query(query) if self.void => Done::Answered(query, Err(ReadError::Unknown)),
+            Job::Query(query) => query.answer(|bytes| ReadResponse {
+                response: self.machine.query(bytes),
+                index: self.applied,
             }),
             Job::Freeze if self.void => {
                 let error = StateMachineError::new("a snapshot is being restored");
@@ -233,6 +249,22 @@ impl Worker {
             }
             Err(error) => Done::Failed(NodeError::Restore { meta, error }),
         }
+    }
+}
+
+impl Query {
+    /// Runs the query, unless its caller has left, who may have asked another node by now.
+    pub(super) fn answer(mut self, ask: impl FnOnce(&Bytes) -> ReadResponse) -> Done {
+        if self.promise.is_abandoned() {
+            return Done::Answered(self, Err(ReadError::Unknown));
+        }
+        guarded(|| {
+            let answer = ask(&core::mem::take(&mut self.bytes));
+            // A read changes nothing, so it can be refused even now.
+            let held = self.promise.try_hold(answer.response.len());
+            let refuse = |limit| ReadError::Refused(Refusal::Busy { what: HELD, limit });
+            Done::Answered(self, held.map(|()| answer).map_err(refuse))
+        })
     }
 }
 

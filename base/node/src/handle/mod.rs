@@ -73,7 +73,8 @@ pub(crate) struct Shared {
 /// A handle to one node of a replicated log. Clones are cheap and equal.
 ///
 /// Proposals and reads are queued when the method is called, in the order of the calls. The
-/// returned futures wait for the answers. Dropping a future does not cancel its request.
+/// returned futures wait for the answers. Dropping a future does not cancel its request, except
+/// for a query that has not begun.
 #[derive(Clone)]
 pub struct Handle {
     node: NodeId,

@@ -175,8 +175,8 @@ impl<L: ReplicatedLog> Service<'_, L> {
                 }
             }
             Done::Skipped(None, _) => {}
-            Done::Answered(promise, answer) => {
-                self.requests.on_answered(promise, answer, &mut self.wakers);
+            Done::Answered(query, answer) => {
+                self.requests.on_answered(query, answer, &mut self.wakers);
             }
             Done::Frozen(at, chunks) => self.frozen = Some((at, chunks)),
             Done::Backup(promise, frozen) => {

@@ -33,14 +33,14 @@ use synod_core::io::StorageError;
 use synod_core::replicated_log::{LogConfig, Restored};
 use synod_core::{Clock, LogStorage, NodeId, ReplicatedLog, StateMachine, Transport};
 
-use crate::apply::Worker;
+use crate::apply::{View, Worker};
 use crate::driver::run;
 use crate::handle::status_watch::StatusWatch;
 use crate::handle::{EventBroadcast, Handle, SessionSupport, Shared, SharedMetrics};
 use crate::mailbox::{Inbox, InboxLimits};
 use crate::{Environment, NodeError};
 pub use config::{Config, ConfigBuilder, ConfigError};
-use state::Service;
+use state::{Service, StateMachinePhase};
 
 /// A node of a replicated service: a replicated log and a state machine in their environment.
 ///
@@ -151,6 +151,16 @@ where
         condition: impl Fn() -> bool + Send + Sync + 'static,
     ) -> Self {
         self.service.snapshots.is_held = Some(Box::new(condition));
+        self
+    }
+
+    /// Lets `views` answer all queries, each on a thread of its own, for `synod::Server`. A view sees
+    /// whole batches, and all that have ended. The index of its answer covers all that it has seen.
+    #[doc(hidden)]
+    pub fn with_views(mut self, views: Vec<View>) -> Self {
+        if let StateMachinePhase::NotStarted(worker) = &mut self.service.state_machine {
+            worker.unstarted_views = views;
+        }
         self
     }
 

@@ -1,6 +1,5 @@
 //! Proposals and reads of handles, from their submission to the log until their answers.
 
-use alloc::collections::VecDeque;
 use core::mem;
 
 use bytes::Bytes;
@@ -9,7 +8,7 @@ use synod_core::{Instant, LogIndex, Rejected};
 
 use super::monitor::Latency;
 use super::pending::{PendingProposal, PendingRead, ProposalGroups, response_bytes};
-use crate::apply::{AppliedEntries, Job};
+use crate::apply::{AppliedEntries, Job, Query};
 use crate::handle::request::{BackupResult, ProposeResult, ReadResult};
 use crate::handle::{Metrics, ProposeError, ProposeResponse, ReadError};
 use crate::mailbox::Promise;
@@ -29,8 +28,8 @@ pub(super) struct Requests {
     backups: QueueMap<Ticket, Promise<BackupResult>>,
     read_indexes: QueueMap<Ticket, Promise<Result<LogIndex, ReadError>>>,
     groups: ProposalGroups,
-    /// The times of the reads whose queries the state machine has not answered, in its order.
-    queries: VecDeque<Instant>,
+    /// The number of queries that the state machine has not answered.
+    queries: usize,
     accepted_commands: u64,
     accepted_reads: u64,
     rejections: u64,
@@ -148,30 +147,28 @@ impl Requests {
         index: LogIndex,
         wakers: &mut Wakers,
     ) -> Option<Job> {
-        let Some(((query, promise), since)) = self.reads.remove(&ticket) else {
+        let Some(((bytes, promise), since)) = self.reads.remove(&ticket) else {
             if let Some(promise) = self.read_indexes.remove(&ticket) {
                 promise.resolve(Ok(index), wakers);
             }
             let promise = self.backups.remove(&ticket)?;
             return (!promise.is_abandoned()).then_some(Job::Backup(promise));
         };
-        self.queries.push_back(since);
-        Some(Job::Query(query, promise))
+        self.queries += 1;
+        Some(Job::Query(Query {
+            bytes,
+            promise,
+            since,
+        }))
     }
 
     /// Answers a read with the result of its query.
-    pub(super) fn on_answered(
-        &mut self,
-        promise: Promise<ReadResult>,
-        answer: ReadResult,
-        wakers: &mut Wakers,
-    ) {
-        if let Some(since) = self.queries.pop_front() {
-            self.read.record(self.now.since(since));
-        }
+    pub(super) fn on_answered(&mut self, query: Query, answer: ReadResult, wakers: &mut Wakers) {
+        self.queries -= 1;
+        self.read.record(self.now.since(query.since));
         self.failures += u64::from(answer.is_err());
         let bytes = answer.as_ref().map_or(0, |answer| answer.response.len());
-        promise.resolve_holding(answer, bytes, wakers);
+        query.promise.resolve_holding(answer, bytes, wakers);
     }
 
     /// Answers the proposals of applied entries, if they were made on this node.
@@ -224,7 +221,7 @@ impl Requests {
 
     /// Returns whether all requests have been answered.
     pub(super) fn is_empty(&self) -> bool {
-        self.proposals.is_empty() && self.reads.is_empty() && self.queries.is_empty()
+        self.proposals.is_empty() && self.reads.is_empty() && self.queries == 0
     }
 
     /// Copies the numbers of accepted, rejected and failed requests to `metrics`.
