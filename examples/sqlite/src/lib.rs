@@ -4,7 +4,7 @@ use std::io::{Read, Write};
 
 use rusqlite::{Connection, ErrorCode, OpenFlags, OptionalExtension as _, Params, types::Value};
 use serde::{Deserialize, Serialize};
-use synod::durable::{Durable, Export, Result};
+use synod::durable::{Durable, Export, Result, View};
 use synod::{Api, Context, bytes::Bytes};
 
 /// The statements that lead to each version. Add one for each release, and never change one.
@@ -37,6 +37,14 @@ impl Database {
         let db = Connection::open(path)?;
         db.execute_batch(SETUP)?;
         Ok(Self(db))
+    }
+
+    /// Opens another connection, which only reads.
+    pub fn reader(&self) -> Result<Self> {
+        let path = self.0.path().filter(|path| !path.is_empty());
+        let path = path.ok_or("views and snapshots need a database in a file")?;
+        let flags = OpenFlags::SQLITE_OPEN_READ_ONLY;
+        Ok(Self(Connection::open_with_flags(path, flags)?))
     }
 
     fn run(&self, sql: &str, params: impl Params) -> rusqlite::Result<()> {
@@ -120,10 +128,19 @@ impl Durable for Database {
         Ok(select.query_row([item], |row| row.get(0)).optional()?)
     }
 
+    fn views(&self) -> Result<Vec<View<Self>>> {
+        let view = |reader: Self| -> View<Self> {
+            Box::new(move |query| {
+                // All statements of a query see the same data.
+                let _transaction = reader.0.unchecked_transaction()?;
+                reader.query(query)
+            })
+        };
+        (0..4).map(|_| self.reader().map(view)).collect()
+    }
+
     fn snapshot(&self) -> Result<Export> {
-        let path = self.0.path().filter(|path| !path.is_empty());
-        let path = path.ok_or("a snapshot needs a database in a file")?;
-        let reader = Connection::open_with_flags(path, OpenFlags::SQLITE_OPEN_READ_ONLY)?;
+        let Self(reader) = self.reader()?;
         // A transaction sees the data as of its first read, so that read must happen here.
         reader.execute_batch("BEGIN")?;
         let schema = schema(&reader)?;

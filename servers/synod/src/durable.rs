@@ -19,6 +19,10 @@ pub type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + S
 /// A function that writes a frozen state. It runs on a thread of its own, while commands continue.
 pub type Export = Box<dyn FnOnce(&mut dyn Write) -> Result<()> + Send>;
 
+/// A function that answers one query after another on a connection of its own. See
+/// [`Durable::views`].
+pub type View<D> = Box<dyn FnMut(&<D as Api>::Query) -> Result<<D as Api>::Answer> + Send>;
+
 /// A replicated state on disk, for [`start_durable`](crate::ServerBuilder::start_durable). All methods may block.
 ///
 /// An error means that this copy of the database has failed, as by a full disk. It stops the node, and the transaction
@@ -58,8 +62,19 @@ pub trait Durable: Api + Send {
     /// Stores the records of the server in the transaction, and commits it. A key with `None` is to be deleted.
     fn commit(&mut self, records: &[(Vec<u8>, Option<Bytes>)]) -> Result<()>;
 
-    /// Answers a query, between two transactions.
+    /// Answers a query, between two transactions. Commands wait meanwhile.
     fn query(&self, query: &Self::Query) -> Result<Self::Answer>;
+
+    /// Opens views, which answer all queries in place of [`query`](Self::query), beside commands and
+    /// beside each other. The server calls this at its start, when the schema may not exist yet, and
+    /// gives each view a thread. Default: none.
+    ///
+    /// Each call of a view must read in a new transaction, which sees all earlier commits and no part
+    /// of an open transaction, also after a restore. Queries then keep their consistency. The error or
+    /// panic of a view fails only that query.
+    fn views(&self) -> Result<Vec<View<Self>>> {
+        Ok(Vec::new())
+    }
 
     /// Freezes the data between two transactions, for example in a read transaction, and returns the function that
     /// writes it. Commands wait for this method, and not for that function. Leave out the records of the server.

@@ -6,6 +6,7 @@ mod comparison;
 mod control;
 mod history;
 mod origin;
+mod queries;
 mod records;
 mod shared;
 pub(crate) mod stored;
@@ -27,6 +28,7 @@ use crate::api::Step;
 use crate::durable::Result;
 use crate::encoding::{describe, failure};
 use crate::replicated::UPGRADE;
+use crate::runtime::lock;
 use crate::verification::Divergence;
 pub(crate) use app::{App, OnDisk, Raw};
 pub(crate) use comparison::{contained, hash};
@@ -50,6 +52,8 @@ pub(crate) struct Options {
 
 /// An application with the state that the server keeps for it.
 pub(crate) struct Engine {
+    /// The views of the application, until the node takes them.
+    pub(crate) views: Vec<queries::View>,
     app: Box<dyn App>,
     options: Options,
     cluster: ClusterId,
@@ -95,13 +99,15 @@ impl Engine {
                 records.set_origin(stored::origin(&*app)?);
             }
         }
+        let shared = Arc::default();
         let engine = Self {
+            views: queries::start(&shared, app.views()?, stored),
             app,
             options,
             cluster,
             node: None,
             sessions,
-            shared: Arc::default(),
+            shared,
             is_durable,
             stored,
             batch: Batch::None,
@@ -324,7 +330,9 @@ impl Engine {
             self.stored = through;
         }
         let what = || format!("entry {}, the end of its batch", through.0);
+        lock(&self.shared.queries).committing = through;
         naming(what, || self.app.commit(through, &Vec::from_iter(changes)))?;
+        lock(&self.shared.queries).committed = through;
         self.batch = Batch::None;
         if !self.shared.lock().records.changed.is_empty() {
             self.shared.change(|state| state.records.changed.clear());
@@ -352,8 +360,8 @@ impl StateMachine for Engine {
     }
 
     fn query(&self, query: &Bytes) -> Bytes {
-        self.check_whole()
-            .map_or_else(failure, |()| self.app.query(query))
+        let run = |()| queries::run(&self.shared, 0, query, || self.app.query(query));
+        self.check_whole().map_or_else(failure, run)
     }
 
     fn snapshot(&self) -> std::result::Result<Chunks, StateMachineError> {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use synod_core::NodeId;
-use synod_core::client::{ClientAnswer, ClientCall, ClientResponse};
+use synod_core::client::{ClientAnswer, ClientCall};
 use synod_node::stream::{ANY_NODE, BoxStream, Identity, Secured, Security};
 
 use crate::error::StartError;
@@ -67,19 +67,10 @@ impl Grant {
             self.client,
             missing.name()
         );
-        let (id, attempt) = match request {
-            Request::Call(Call::Session(request)) => (request.id, request.attempt),
-            Request::Call(Call::Recent(query)) => (query.id, 1),
-            Request::Hello(..) | Request::Admin(_) => {
-                return Some(Response::Refused(Some(node), why));
-            }
-        };
-        Some(Response::Call(ClientResponse {
-            id,
-            attempt,
-            leader: None,
-            answer: ClientAnswer::Refused(why),
-        }))
+        Some(match request {
+            Request::Call(call) => Response::Call(call.response(ClientAnswer::Refused(why))),
+            Request::Hello(..) | Request::Admin(_) => Response::Refused(Some(node), why),
+        })
     }
 }
 

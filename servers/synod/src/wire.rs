@@ -1,6 +1,7 @@
 //! The protocol between clients and servers. Each frame has one request or response. Responses come in any order.
 
 mod framed;
+mod keep_alive;
 #[cfg(test)]
 mod tests;
 mod watchdog;
@@ -8,7 +9,7 @@ mod watchdog;
 use std::time::Duration;
 
 use bytes::Bytes;
-use synod_core::client::{ClientRequest, ClientResponse, RequestId};
+use synod_core::client::{ClientAnswer, ClientCall, ClientRequest, ClientResponse, RequestId};
 use synod_core::codec::formats::{boxed, nanos};
 use synod_core::{ClusterId, Decode, DecodeError, LogIndex, NodeId, ReadLevel};
 
@@ -16,6 +17,7 @@ use crate::status::{NodeDetails, NodeStatus, Roster};
 use crate::verification::Verification;
 
 pub(crate) use framed::{Framed, MAX_PAYLOAD, SMALL};
+pub(crate) use keep_alive::{KeepAlive, SLOW_QUERY, STILL_RUNNING};
 pub(crate) use watchdog::Watchdog;
 
 /// How long a server waits for a change before it answers a watch with `Busy`.
@@ -110,6 +112,33 @@ pub(crate) enum Response {
 }
 
 impl Call {
+    /// Returns the query, if this is a read.
+    pub(crate) const fn query(&self) -> Option<&Bytes> {
+        match self {
+            Self::Session(request) => match &request.call {
+                ClientCall::Read { query, .. } => Some(query),
+                ClientCall::Open { .. } | ClientCall::Command { .. } | ClientCall::Close { .. } => {
+                    None
+                }
+            },
+            Self::Recent(asked) => Some(&asked.query),
+        }
+    }
+
+    /// Returns a response to this call that names no leader.
+    pub(crate) const fn response(&self, answer: ClientAnswer) -> ClientResponse {
+        let (id, attempt) = match self {
+            Self::Session(request) => (request.id, request.attempt),
+            Self::Recent(query) => (query.id, 1),
+        };
+        ClientResponse {
+            id,
+            attempt,
+            leader: None,
+            answer,
+        }
+    }
+
     /// Returns the number that the response repeats.
     pub(crate) const fn id_mut(&mut self) -> &mut RequestId {
         match self {

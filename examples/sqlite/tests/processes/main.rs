@@ -22,6 +22,7 @@ fn main() -> ExitCode {
         }
         ["--full"] => runtime().block_on(trial::run(trial::FULL)),
         ["--measure"] => runtime().block_on(measure::run()),
+        ["--report"] => runtime().block_on(measure::report()),
         _ => {
             return trials::run(vec![
                 plain("kills_lose_and_repeat_no_command", || {

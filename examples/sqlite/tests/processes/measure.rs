@@ -7,7 +7,7 @@ use std::time::{Duration, Instant, SystemTime};
 use synod::durable::Durable as _;
 use synod::futures::future::try_join_all;
 use synod::futures::{StreamExt as _, stream};
-use synod::{Context, LogIndex, Server};
+use synod::{Client, Context, LogIndex, Server};
 use synod_sqlite::{Command, Database};
 use synod_testkit::net::free_address;
 
@@ -33,6 +33,57 @@ pub(crate) async fn run() {
             println!();
         }
     }
+}
+
+/// Prints the rates of a remote client of three nodes: writes before, during and after a report on
+/// the leader, and short queries. The report occupies one processor core.
+pub(crate) async fn report() {
+    println!("| views | in flight | writes/s | during a report | ratio | short queries/s |");
+    println!("|---|---|---|---|---|---|");
+    for (has_views, in_flight) in [(true, 1), (false, 1), (true, 64), (false, 64)] {
+        let root = tempfile::tempdir().unwrap();
+        let peers = String::from_iter((1..=3).map(|id| format!("{id}={},", free_address())));
+        let starts = (1..=3).map(|id| {
+            let path = root.path().join(id.to_string());
+            let mut probe = Probe::new(Database::open(path.with_extension("sqlite")).unwrap());
+            probe.has_views = has_views;
+            let node = Server::builder("stock", id).peers(&peers).found(true);
+            node.clients(free_address()).data(path).start_durable(probe)
+        });
+        let servers = try_join_all(starts).await.unwrap();
+        let address = servers[0].client_address().unwrap().to_string();
+        let client = Client::<Probe>::connect("stock", address).await.unwrap();
+        let write = async |number| drop(client.submit(command(number)).await.unwrap());
+        write(0).await;
+
+        let before = rate(in_flight, write).await;
+        let leader = servers[servers[0].node().leader().unwrap().0 as usize - 1].client();
+        let query = format!("report {}", RUN.as_secs());
+        let (answer, during) = tokio::join!(leader.query(&query), rate(in_flight, write));
+        answer.unwrap();
+        let alone = before.midpoint(rate(in_flight, write).await);
+        let queries = rate(in_flight, async |_| {
+            _ = client.query("item 0").await.unwrap()
+        })
+        .await;
+
+        let ratio = during / alone;
+        println!(
+            "| {has_views} | {in_flight} | {alone:.0} | {during:.0} | {ratio:.2} | {queries:.0} |"
+        );
+        try_join_all(servers.iter().map(Server::shutdown))
+            .await
+            .unwrap();
+    }
+}
+
+/// Returns the requests per second in one run.
+async fn rate(in_flight: usize, request: impl AsyncFn(u64)) -> f64 {
+    let began = Instant::now();
+    let numbers = (0..).take_while(|_| began.elapsed() < RUN);
+    let requests = stream::iter(numbers).map(|number| request(number));
+    let done = requests.buffer_unordered(in_flight).count().await;
+    done as f64 / began.elapsed().as_secs_f64()
 }
 
 fn command(number: u64) -> Command {

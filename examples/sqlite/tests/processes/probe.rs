@@ -2,11 +2,11 @@
 
 use std::io::{self, Read, Write};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use rustix::process::{Signal, getpid, kill_process};
 use synod::core::replicated_log::LogLimits;
-use synod::durable::{Durable, Export, Result};
+use synod::durable::{Durable, Export, Result, View};
 use synod::{Api, Context, Server, bytes::Bytes};
 use synod_sqlite::{Command, Database};
 
@@ -17,6 +17,7 @@ pub(crate) struct Probe {
     /// The number of commands in each transaction.
     pub(crate) batches: Arc<Mutex<Vec<usize>>>,
     commands: usize,
+    pub(crate) has_views: bool,
     /// The bytes of a snapshot, and of a restore, after which the process dies.
     snapshot_bytes: Option<usize>,
     restore_bytes: Option<usize>,
@@ -58,6 +59,7 @@ impl Probe {
             database,
             batches: Arc::default(),
             commands: 0,
+            has_views: true,
             snapshot_bytes: None,
             restore_bytes: None,
         }
@@ -99,7 +101,19 @@ impl Durable for Probe {
     }
 
     fn query(&self, item: &String) -> Result<Option<i64>> {
+        report(&self.database, item)?;
         self.database.query(item)
+    }
+
+    fn views(&self) -> Result<Vec<View<Self>>> {
+        let extend = |mut view: View<Database>| -> Result<View<Self>> {
+            let reader = self.database.reader()?;
+            Ok(Box::new(move |item| {
+                report(&reader, item).and_then(|()| view(item))
+            }))
+        };
+        let views = self.database.views()?.into_iter();
+        views.filter(|_| self.has_views).map(extend).collect()
     }
 
     fn snapshot(&self) -> Result<Export> {
@@ -116,6 +130,19 @@ impl Durable for Probe {
     fn digest(&self) -> Result<Export> {
         self.database.digest()
     }
+}
+
+/// For the query `report SECONDS`, sums up the moves for that long in one read transaction.
+fn report(database: &Database, query: &str) -> Result<()> {
+    let Some(seconds) = query.strip_prefix("report ") else {
+        return Ok(());
+    };
+    let end = Instant::now() + Duration::from_secs(seconds.parse()?);
+    let transaction = database.0.unchecked_transaction()?;
+    while Instant::now() < end {
+        transaction.query_one("SELECT sum(change) FROM moves", (), |_| Ok(()))?;
+    }
+    Ok(())
 }
 
 /// A stream that kills the process after `left` bytes.

@@ -23,7 +23,7 @@ use super::directory::{Contact, Directory, Probe, copy};
 use super::greeter::{Answer, Greeter};
 use crate::runtime::{Runtime, lock};
 use crate::status::Roster;
-use crate::wire::{Framed, Response};
+use crate::wire::{Framed, KeepAlive, Response};
 
 /// How long the choice of the cluster waits for an address, unless a majority has answered.
 pub(crate) const GRACE: Duration = Duration::from_secs(1);
@@ -54,6 +54,8 @@ pub(crate) struct Dialler {
     waiters: Mutex<Vec<oneshot::Sender<()>>>,
     /// The reports for each given address. A caller with a short time-out never sees the client's own error.
     pub(super) tasks: BTreeMap<String, Task>,
+    /// The last keep-alive on any connection, to explain time-outs.
+    pub(super) keep_alive: KeepAlive,
 }
 
 /// A connection to a server of the client's cluster.
@@ -89,6 +91,7 @@ impl Dialler {
             schedule: Mutex::default(),
             waiters: Mutex::default(),
             tasks: BTreeMap::new(),
+            keep_alive: KeepAlive::default(),
         }
     }
 

@@ -206,10 +206,15 @@ impl RawClient {
             };
             let nodes = route.nodes();
             let at = replica.load(Relaxed) % nodes.len();
-            let call = route.call(sessions.epoch, nodes[at], Call::Recent(asked));
+            let alive = Arc::default();
+            let call = Call::Recent(asked);
+            let mut call = route.call(sessions.epoch, nodes[at], call, Arc::downgrade(&alive));
             let attempt = Backoff::new(ATTEMPT, Duration::MAX).ceiling(timeouts);
             let within = attempt.saturating_add(wait).min(until.since(runtime.now()));
-            let response = timeout(runtime, within, call).await.ok();
+            let mut response = timeout(runtime, within, &mut call).await.ok();
+            while response.is_none() && route.is_alive(&alive) && runtime.now() < until {
+                response = timeout(runtime, PAUSE, &mut call).await.ok();
+            }
             if response.is_none() {
                 timeouts += 1;
             }

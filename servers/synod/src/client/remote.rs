@@ -3,26 +3,29 @@
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::io;
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::task::Poll;
 
 use futures::channel::{mpsc, oneshot};
 use futures::{FutureExt as _, StreamExt as _};
 use synod_core::client::{ClientAnswer, ClientCall, ClientResponse, RequestId};
 use synod_core::machine::QueueMap;
-use synod_core::{NodeId, ReadLevel};
+use synod_core::{Clock as _, NodeId, ReadLevel};
 use synod_monitor::Task;
 use synod_node::client::AskError;
 
 use super::dialler::{Connection, Dialler};
 use super::directory::Directory;
 use crate::runtime::lock;
-use crate::wire::{Call, Request, Response, Watchdog};
+use crate::wire::{Call, KeepAlive, Request, Response, Watchdog};
 
 type Reply = oneshot::Sender<Result<ClientResponse, AskError>>;
 
+/// A call, with the receivers of its response and of its keep-alives.
+type Queued = (Call, Reply, Weak<KeepAlive>);
+
 /// The calls that wait for a connection. The sessions limit their number, and the watchdog their age.
-type Queue = mpsc::UnboundedReceiver<(Call, Reply)>;
+type Queue = mpsc::UnboundedReceiver<Queued>;
 
 /// The connections of a client. Each is opened on demand, and closed when this value is dropped.
 pub(crate) struct Remote {
@@ -35,7 +38,7 @@ struct Link {
     /// The node that the connection has met. A load balancer may lead to another than the expected one.
     met: Arc<OnceLock<NodeId>>,
     epoch: u64,
-    queue: mpsc::UnboundedSender<(Call, Reply)>,
+    queue: mpsc::UnboundedSender<Queued>,
 }
 
 impl Remote {
@@ -55,23 +58,26 @@ impl Remote {
         epoch: u64,
         to: NodeId,
         call: Call,
+        alive: Weak<KeepAlive>,
     ) -> impl Future<Output = Result<ClientResponse, AskError>> {
         let (reply, response) = oneshot::channel();
         // A single retry is usual, for example after a witness was asked.
         let is_stuck = matches!(&call, Call::Session(request) if request.attempt > 2);
-        let queued = self.enqueue(epoch, to, call, reply);
+        let queued = self.enqueue(epoch, to, (call, reply, alive));
         if is_stuck || queued.is_err() && self.dialler.directory().routes.is_empty() {
             self.dialler.refresh();
         }
         response.map(move |response| queued.and(response.unwrap_or(Err(AskError::Broken))))
     }
 
-    fn enqueue(&self, epoch: u64, to: NodeId, call: Call, reply: Reply) -> Result<(), AskError> {
+    fn enqueue(&self, epoch: u64, to: NodeId, queued: Queued) -> Result<(), AskError> {
+        let (call, reply, alive) = queued;
         let mut links = lock(&self.links);
         let directory = self.dialler.directory();
         let outdated = (epoch != directory.epoch).then_some("the cluster was restored");
         if let Some(why) = outdated.or(directory.conflict.as_deref()) {
-            reply.send(Ok(refusal(&call, why))).ok();
+            let refusal = call.response(ClientAnswer::Refused(why.into()));
+            reply.send(Ok(refusal)).ok();
             return Ok(());
         }
         links.retain(|address, link| {
@@ -88,7 +94,7 @@ impl Remote {
             self.dialler.runtime.spawn(connection);
             links.insert(address.clone(), Link { met, epoch, queue });
         }
-        let sent = links[address].queue.unbounded_send((call, reply));
+        let sent = links[address].queue.unbounded_send((call, reply, alive));
         sent.map_err(|_| AskError::Undelivered)
     }
 }
@@ -113,19 +119,6 @@ fn listed_replica(directory: &Directory, to: NodeId, call: &Call) -> Option<Node
     listed().nth((request.attempt as usize).checked_rem(listed().count())?)
 }
 
-fn refusal(call: &Call, why: &str) -> ClientResponse {
-    let (id, attempt) = match call {
-        Call::Session(request) => (request.id, request.attempt),
-        Call::Recent(query) => (query.id, 1),
-    };
-    ClientResponse {
-        id,
-        attempt,
-        leader: None,
-        answer: ClientAnswer::Refused(why.into()),
-    }
-}
-
 /// Runs one connection, and then fails the calls that it has not sent. Any node at the address will
 /// do, because followers forward requests.
 async fn run(
@@ -144,7 +137,7 @@ async fn run(
         dialler.lost(&address, &error);
     }
     queue.close();
-    while let Some((_, reply)) = queue.next().await {
+    while let Some((_, reply, _)) = queue.next().await {
         reply.send(Err(AskError::Undelivered)).ok();
     }
 }
@@ -158,6 +151,7 @@ async fn exchange(
     let framed = &mut connection.framed;
     // Sessions share the connection, so each call gets a number of the connection.
     let mut sent: QueueMap<RequestId, (RequestId, Reply)> = QueueMap::default();
+    let mut reads: BTreeMap<RequestId, Weak<KeepAlive>> = BTreeMap::new();
     let mut last = RequestId(0);
     let mut watchdog = Watchdog::new(&dialler.runtime);
     poll_fn(|cx| {
@@ -166,6 +160,12 @@ async fn exchange(
             let Response::Call(response) = response else {
                 return Poll::Ready(Err(io::Error::other(format!("it answers {response:?}"))));
             };
+            let running = reads.get(&KeepAlive::id(response.id));
+            if let Some(alive) = running.and_then(Weak::upgrade) {
+                alive.renew(dialler.runtime.now());
+                dialler.keep_alive.renew(dialler.runtime.now());
+            }
+            reads.remove(&response.id);
             leader = response.leader;
             if let Some((id, reply)) = sent.remove(&response.id) {
                 // The caller may have given up this attempt.
@@ -176,7 +176,7 @@ async fn exchange(
         while framed.has_room()
             && let Poll::Ready(next) = queue.poll_next_unpin(cx)
         {
-            let Some((mut call, reply)) = next else {
+            let Some((mut call, reply, alive)) = next else {
                 if sent
                     .values_mut()
                     .all(|(_, reply)| reply.poll_canceled(cx).is_ready())
@@ -187,6 +187,7 @@ async fn exchange(
             };
             if !reply.is_canceled() {
                 last.0 += 1;
+                reads.extend(call.query().map(|_| (last, alive)));
                 sent.insert(last, (std::mem::replace(call.id_mut(), last), reply));
                 framed.push(&Request::Call(call));
             }

@@ -1,19 +1,19 @@
 //! The way from a client to the servers.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, Weak};
 
-use futures::future::{BoxFuture, FutureExt as _};
-use synod_core::NodeId;
-use synod_core::client::{ClientRequest, ClientResponse};
+use futures::future::{BoxFuture, FutureExt as _, ready};
+use synod_core::client::{ClientAnswer, ClientRequest, ClientResponse, RequestId};
+use synod_core::{Clock as _, NodeId};
 use synod_node::client::{AskError, ClientTransport};
 use synod_node::stream::ANY_NODE;
 
 use super::remote::Remote;
 use crate::endpoint::Endpoint;
 use crate::error::RequestError;
-use crate::runtime::Runtime;
-use crate::wire::Call;
+use crate::runtime::{Runtime, lock};
+use crate::wire::{Call, KeepAlive, STILL_RUNNING};
 
 type Asking<'a> = BoxFuture<'a, Result<ClientResponse, AskError>>;
 
@@ -27,15 +27,27 @@ pub(crate) enum Route {
 
 impl Route {
     /// Returns the future of a call. Each route has a box of its own size, because a local call is much larger.
-    pub(super) fn call(&self, epoch: u64, to: NodeId, call: Call) -> Asking<'_> {
+    pub(super) fn call(
+        &self,
+        epoch: u64,
+        to: NodeId,
+        call: Call,
+        alive: Weak<KeepAlive>,
+    ) -> Asking<'_> {
         match self {
-            Self::Local(endpoint, term) => endpoint.call(call, *term).map(Ok).boxed(),
+            Self::Local(endpoint, term) => endpoint.call(call, *term, None).map(Ok).boxed(),
             Self::Remote(remote) if to == ANY_NODE => Box::pin(async move {
                 remote.dialler.start().await;
-                remote.call(epoch, to, call).await
+                remote.call(epoch, to, call, alive).await
             }),
-            Self::Remote(remote) => remote.call(epoch, to, call).boxed(),
+            Self::Remote(remote) => remote.call(epoch, to, call, alive).boxed(),
         }
+    }
+
+    /// Returns whether a read without a response is worth waiting for. The server in this process
+    /// answers each call, and a retry could reach no other.
+    pub(super) fn is_alive(&self, read: &KeepAlive) -> bool {
+        matches!(self, Self::Local(..)) || read.holds(self.runtime().now())
     }
 
     /// Refuses a new request if the only server has ended. A command that was sent earlier may have had an effect.
@@ -89,6 +101,9 @@ impl Route {
     pub(super) fn hint(&self) -> String {
         match self {
             Self::Local(endpoint, _) => endpoint.hint(),
+            Self::Remote(remote) if self.is_alive(&remote.dialler.keep_alive) => {
+                format!("{STILL_RUNNING}; {}", remote.dialler.directory().hint())
+            }
             Self::Remote(remote) => remote.dialler.directory().hint(),
         }
     }
@@ -101,6 +116,8 @@ pub(super) struct SessionRoute {
     pub(super) epoch: u64,
     /// The version of the routes that the session knows.
     pub(super) version: AtomicU64,
+    /// The attempts at reads. Each ends with its future.
+    pub(super) reads: Mutex<Vec<(RequestId, Weak<KeepAlive>)>>,
 }
 
 impl ClientTransport for SessionRoute {
@@ -109,7 +126,25 @@ impl ClientTransport for SessionRoute {
     where
         'a: 'f,
     {
-        self.route.call(self.epoch, to, Call::Session(request))
+        let id = request.id;
+        let call = Call::Session(request);
+        if call.query().is_none() {
+            return self.route.call(self.epoch, to, call, Weak::new());
+        }
+
+        let mut reads = lock(&self.reads);
+        reads.retain(|(_, alive)| alive.strong_count() > 0);
+        let mut earlier = reads.iter().filter(|(of, _)| *of == id);
+        if earlier.any(|(_, alive)| alive.upgrade().is_some_and(|it| self.route.is_alive(&it))) {
+            // The session pauses, and still accepts the answer to the earlier attempt.
+            return ready(Ok(call.response(ClientAnswer::Busy))).boxed();
+        }
+
+        let alive = Arc::default();
+        let weak = Arc::downgrade(&alive);
+        reads.push((id, Weak::clone(&weak)));
+        let asking = self.route.call(self.epoch, to, call, weak);
+        asking.inspect(|_| drop(alive)).boxed()
     }
 
     fn changed_nodes(&self) -> Option<Vec<NodeId>> {

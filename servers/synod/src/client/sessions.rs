@@ -1,7 +1,7 @@
 //! The sessions of a client. One session has a limited window of commands, so a busy client opens several.
 
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use synod_core::{ClientConfig, LogIndex, SessionLimits, SessionToken};
@@ -81,6 +81,7 @@ fn start(route: &Arc<Route>, epoch: u64, window: u32) -> ClientHandle {
         route: Arc::clone(route),
         epoch,
         version: AtomicU64::new(0),
+        reads: Mutex::default(),
     };
     let (driver, handle) = connect(machine, transport, route.runtime().clone());
     route.runtime().spawn(driver.run());

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
+use futures::channel::mpsc;
 use futures::future::FusedFuture as _;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
@@ -84,6 +85,7 @@ async fn serve(stream: BoxStream, port: &Port, activity: &Activity) -> io::Resul
     let grant = access.grant(&*secured.identity);
     let node = endpoint.node.node();
     let mut framed = Framed::new(secured.stream);
+    let (keep_alive, mut keep_alives) = mpsc::unbounded();
     let mut under_way = FuturesUnordered::new();
     let mut watchdog = Watchdog::new(&endpoint.runtime);
     let mut account = Account::new(budgets, &endpoint.runtime);
@@ -110,13 +112,19 @@ async fn serve(stream: BoxStream, port: &Port, activity: &Activity) -> io::Resul
             {
                 return Poll::Ready(io::Result::Ok(level));
             }
-            under_way.push(endpoint.answer(request).map(|it| (it, ticket)));
+            let answer = endpoint.answer(request, Some(&keep_alive));
+            under_way.push(answer.map(|it| (it, ticket)));
         }
         while framed.has_room()
             && let Poll::Ready(Some((response, ticket))) = under_way.poll_next_unpin(cx)
         {
             framed.push(&ticket.shed(response, || account.is_output_exhausted()));
             account.release(cx, ticket);
+        }
+        while let Poll::Ready(Some(sign)) = keep_alives.poll_next_unpin(cx) {
+            if framed.has_room() {
+                framed.push(&Response::Call(sign));
+            }
         }
         let has_more = !framed.has_room() || room == 0 && under_way.len() < UNDER_WAY;
         let is_blocked = framed.poll_flush(cx)?.is_pending();

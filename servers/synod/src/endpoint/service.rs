@@ -1,10 +1,13 @@
 //! Answers the requests of clients.
 
+use std::pin::pin;
 use std::sync::OnceLock;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use futures::StreamExt as _;
+use futures::channel::mpsc::UnboundedSender;
+use futures::future::select;
+use futures::{FutureExt as _, StreamExt as _};
 use synod_core::client::{ClientAnswer, ClientCall, ClientResponse};
 use synod_core::session::SessionResponse;
 use synod_core::{Clock as _, Encode as _, LogIndex, ReadLevel, Status};
@@ -13,11 +16,21 @@ use synod_time::timeout;
 
 use super::{Gate, Operations};
 use crate::engine::SESSION;
-use crate::runtime::Runtime;
-use crate::wire::{Call, LONG_POLL, MAX_PAYLOAD, RecentQuery, Request, Response, digest};
+use crate::runtime::{Runtime, lock};
+use crate::wire::{
+    Call, KeepAlive, LONG_POLL, MAX_PAYLOAD, RecentQuery, Request, Response, SLOW_QUERY,
+    STILL_RUNNING, digest,
+};
 
 /// The shortest time between two evaluations of a watched query whose answer stays the same.
 const WATCH_PAUSE: Duration = Duration::from_millis(10);
+
+/// The attempts of a request that avoid a node with slow queries. Later ones wait for their turn,
+/// or a request could starve while all nodes have such queries.
+const DETOURS: u32 = 2;
+
+/// The queue for the keep-alives of a remote client, or `None` for a client in this process.
+type Caller<'a> = Option<&'a UnboundedSender<ClientResponse>>;
 
 /// The state that all clients of a server share.
 pub(crate) struct Endpoint {
@@ -31,9 +44,9 @@ pub(crate) struct Endpoint {
 
 impl Endpoint {
     /// Answers a request from the network.
-    pub(super) async fn answer(&self, request: Request) -> Response {
+    pub(super) async fn answer(&self, request: Request, from: Caller<'_>) -> Response {
         match request {
-            Request::Call(call) => Response::Call(fit_frame(self.call(call, None).await)),
+            Request::Call(call) => Response::Call(fit_frame(self.call(call, None, from).await)),
             // Boxed, so that the future of every command stays small.
             Request::Admin(operation) => Box::pin(self.operations.answer(operation)).await,
             Request::Hello(cluster, node)
@@ -52,11 +65,64 @@ impl Endpoint {
         }
     }
 
+    /// Returns whether a remote client should ask another node, because its call would wait for slow
+    /// queries. A leader still replicates then, so a follower can answer commands and queries.
+    fn redirects(&self, call: &Call) -> bool {
+        let queries = || lock(&self.gate.engine.queries);
+        queries().is_saturated()
+            && (call.query().is_some() || !queries().has_views)
+            && !matches!(call, Call::Session(request) if request.attempt > DETOURS)
+            && lock(&self.gate.life).contacts.roster().len() > 1
+    }
+
+    /// Runs `read`, and sends keep-alives while the query of `call` runs or waits for slow ones. A
+    /// read that waits for a quorum or for `apply` gets none, so its client leaves. Returns `None`
+    /// if the client should ask another node at once.
+    async fn attend<F: Future>(&self, call: Call, from: Caller<'_>, read: F) -> Option<F::Output> {
+        let engine = &self.gate.engine;
+        let arrived = Instant::now();
+        let mut has_begun = false;
+        // A view may read a faulty state until after its repair, when `withhold` would pass it.
+        let isolation = pin!(engine.isolation().map(|_| None));
+        let read = pin!(read.map(Some));
+        let mut outcome = select(read, isolation);
+
+        loop {
+            if let Ok(first) = timeout(&self.runtime, SLOW_QUERY, &mut outcome).await {
+                return first.factor_first().0;
+            }
+            let Some(connection) = from else { continue };
+            has_begun |= lock(&engine.queries).has_begun(call.query()?, arrived);
+            if !has_begun && self.redirects(&call) {
+                return None;
+            }
+            if has_begun || lock(&engine.queries).is_saturated() {
+                let mut sign = call.response(ClientAnswer::Busy);
+                sign.id = KeepAlive::id(sign.id);
+                connection.unbounded_send(sign).ok();
+            }
+        }
+    }
+
     /// Answers a call. With a term, this node must lead in it to accept a command.
-    pub(crate) async fn call(&self, call: Call, term: Option<u64>) -> ClientResponse {
-        let (id, attempt, answer) = match call {
+    pub(crate) async fn call(
+        &self,
+        call: Call,
+        term: Option<u64>,
+        from: Caller<'_>,
+    ) -> ClientResponse {
+        let mut response = call.response(ClientAnswer::NotLeader);
+        response.answer = match call {
+            _ if from.is_some() && self.redirects(&call) => ClientAnswer::NotLeader,
             Call::Session(request) => match (self.objection(&request.call).await, term) {
-                (Some(answer), _) => (request.id, request.attempt, answer),
+                (Some(answer), _) => answer,
+                (None, _) if matches!(request.call, ClientCall::Read { .. }) => {
+                    let call = Call::Session(request.clone());
+                    match Box::pin(self.attend(call, from, self.node.serve(request))).await {
+                        Some(response) => return self.withhold(response).await,
+                        None => ClientAnswer::NotLeader,
+                    }
+                }
                 (None, None) => return self.withhold(self.node.serve(request).await).await,
                 (None, Some(term)) => {
                     return self
@@ -65,14 +131,10 @@ impl Endpoint {
                 }
             },
             // Boxed, so that the future of every command stays small.
-            Call::Recent(query) => (query.id, 1, Box::pin(self.read_recent(query)).await),
+            Call::Recent(query) => Box::pin(self.read_recent(query, from)).await,
         };
-        ClientResponse {
-            id,
-            attempt,
-            leader: self.node.leader(),
-            answer,
-        }
+        response.leader = self.node.leader();
+        response
     }
 
     /// Withholds the result of an isolated node. A request may have waited for the replay of the entry that isolates it.
@@ -120,6 +182,9 @@ impl Endpoint {
             None if write_ms >= 1000 => {
                 format!("the disk is slow: a write has taken {write_ms} ms")
             }
+            None if lock(&self.gate.engine.queries).slow() > 0 => {
+                format!("{STILL_RUNNING}; {}", self.operations.peers.hint())
+            }
             None => match self.operations.readiness.check_local_reads() {
                 Ok(()) => self.operations.peers.hint(),
                 Err(why) => format!(
@@ -133,46 +198,53 @@ impl Endpoint {
 
     /// Returns the first answer that is new to the client, `Busy` if there is none, or `NotLeader` if the client should
     /// ask another node.
-    async fn read_recent(&self, asked: RecentQuery) -> ClientAnswer {
+    async fn read_recent(&self, asked: RecentQuery, from: Caller<'_>) -> ClientAnswer {
         if !self.gate.begin().await {
             return ClientAnswer::NotLeader;
         }
         let until = self.runtime.now() + LONG_POLL;
-        let mut max_staleness = asked.max_staleness;
         // Subscribe before the first read, so that no change falls between the two.
         let changes = self.gate.rules.changes.as_ref();
         let mut changes = changes.and_then(|subscribe| subscribe(&asked.query));
         loop {
-            let Ok(ReadResponse { response, index }) = self
-                .node
-                .read_within(asked.query.clone(), max_staleness)
-                .await
-            else {
-                return ClientAnswer::NotLeader;
-            };
-            if !self.operations.readiness.may_answer().await {
-                return ClientAnswer::NotLeader;
-            }
-            if index < asked.seen && !max_staleness.is_zero() {
+            // The index of a view's answer may be beyond the state that the view has read.
+            let applied = lock(&self.gate.engine.queries).committed;
+            if !self.is_unchanged(&asked, applied).await {
                 // A linearizable read sees all that the client has seen on other nodes.
-                max_staleness = Duration::ZERO;
-                continue;
+                let staleness = (applied >= asked.seen).then_some(asked.max_staleness);
+                let staleness = staleness.unwrap_or(Duration::ZERO);
+                let read = async { self.node.read_within(asked.query.clone(), staleness).await };
+                let read = self.attend(Call::Recent(asked.clone()), from, read);
+                let Some(Ok(ReadResponse { response, index })) = read.await else {
+                    return ClientAnswer::NotLeader;
+                };
+                if !self.operations.readiness.may_answer().await {
+                    return ClientAnswer::NotLeader;
+                }
+                if asked.unless.is_none_or(|known| known != digest(&response)) {
+                    return ClientAnswer::Read { index, response };
+                }
             }
-            if asked.unless.is_none_or(|known| known != digest(&response)) {
-                return ClientAnswer::Read { index, response };
-            }
-            max_staleness = asked.max_staleness;
+
             let rest = || until.since(self.runtime.now());
             let may_differ = if let Some(changes) = &mut changes {
                 timeout(&self.runtime, rest(), changes.next()).await == Ok(Some(()))
             } else {
                 self.runtime.sleep(WATCH_PAUSE).await;
-                self.applies_after(index, rest()).await
+                self.applies_after(applied, rest()).await
             };
             if !may_differ {
                 return ClientAnswer::Busy;
             }
         }
+    }
+
+    /// Returns whether a watch has the answer of a slow query at `index`, and that is the last entry
+    /// of the cluster. Each long poll would otherwise run the query again.
+    async fn is_unchanged(&self, asked: &RecentQuery, index: LogIndex) -> bool {
+        let known = asked.unless.map(|it| (digest(&asked.query), it, index));
+        known.is_some_and(|it| lock(&self.gate.engine.queries).answered.contains(&it))
+            && self.node.read_index(ReadLevel::Linearizable).await == Ok(index)
     }
 
     async fn applies_after(&self, index: LogIndex, within: Duration) -> bool {
@@ -212,9 +284,9 @@ mod tests {
     fn operations_do_not_enlarge_the_future_of_a_command() {
         // The future keeps the request as an argument, as a variable and as a binding.
         let limit =
-            future_size(|it: &Endpoint, call| it.call(call, None)) + 3 * size_of::<Request>();
+            future_size(|it: &Endpoint, call| it.call(call, None, None)) + 3 * size_of::<Request>();
         let sizes = [
-            future_size(Endpoint::answer),
+            future_size(|it: &Endpoint, request| it.answer(request, None)),
             limit,
             future_size(Operations::answer),
         ];

@@ -8,7 +8,7 @@ use synod_core::{Chunks, LogIndex, StateMachine};
 use super::contained;
 use super::stream::{Reader, chunks_of};
 use crate::api::Step;
-use crate::durable::{Durable, Result};
+use crate::durable::{Durable, Result, View};
 use crate::encoding::{encode_answer, failure};
 use crate::replicated::{Replicated, Typed, answer, decode_entry};
 
@@ -17,6 +17,9 @@ type Record = (Vec<u8>, Vec<u8>);
 
 /// The receiver of a warning that arises while chunks are read.
 type Warn = Box<dyn FnOnce(String) + Send>;
+
+/// A view over bytes.
+pub(super) type RawView = Box<dyn FnMut(&Bytes) -> Bytes + Send>;
 
 /// The state of an application. [`Durable`] describes the methods.
 pub(crate) trait App: Send {
@@ -55,6 +58,10 @@ pub(crate) trait App: Send {
     }
 
     fn query(&self, query: &Bytes) -> Bytes;
+
+    fn views(&self) -> Result<Vec<RawView>> {
+        Ok(Vec::new())
+    }
 
     fn snapshot(&self) -> Result<Chunks>;
 
@@ -188,6 +195,11 @@ impl<D: Durable> App for OnDisk<D> {
 
     fn query(&self, query: &Bytes) -> Bytes {
         answer::<D>(query, |query| self.0.query(query))
+    }
+
+    fn views(&self) -> Result<Vec<RawView>> {
+        let raw = |mut view: View<D>| -> RawView { Box::new(move |it| answer::<D>(it, &mut view)) };
+        Ok(self.0.views()?.into_iter().map(raw).collect())
     }
 
     fn snapshot(&self) -> Result<Chunks> {

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering::Relaxed};
 use std::sync::mpsc::{Receiver, SyncSender};
 use std::sync::{Mutex, MutexGuard, Weak};
 use std::task::{Poll, Waker};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use synod_core::{Chunks, LogIndex, NodeId};
@@ -30,6 +30,7 @@ pub(crate) struct Shared {
     /// Whether this node has not yet caught up since its start, and checked its replay.
     pub(super) is_replaying: AtomicBool,
     pub(super) is_isolated: AtomicBool,
+    pub(crate) queries: Mutex<Queries>,
     state: Mutex<State>,
 }
 
@@ -78,6 +79,20 @@ pub(crate) struct Comparisons {
     pub(crate) intake: Weak<Mutex<Intake>>,
     /// The entry of that repair once it has ended, or the reason why it has failed.
     pub(crate) repaired: Option<Result<LogIndex, String>>,
+}
+
+/// The running queries, and the bounds of the state that they see.
+#[derive(Default)]
+pub(crate) struct Queries {
+    /// The query that each view runs, and its start. Without views, the only slot is that of `apply`.
+    pub(super) running: Vec<Option<(Bytes, Instant)>>,
+    pub(crate) has_views: bool,
+    /// The end of the last batch. A query that begins now sees at least this entry.
+    pub(crate) committed: LogIndex,
+    /// The end of the batch whose commit has begun last. No view has seen a later entry.
+    pub(super) committing: LogIndex,
+    /// The digests of slow queries and of their answers, each with `committed` at its start.
+    pub(crate) answered: Vec<(u64, u64, LogIndex)>,
 }
 
 /// A state as it was at one entry.

@@ -52,7 +52,7 @@ pub(super) struct Start {
 impl Start {
     /// Runs the protocol whose settings `build` selects.
     pub(super) async fn run<P: LogConfig>(
-        self,
+        mut self,
         build: fn(Builders) -> Result<P, StartError>,
     ) -> Result<Running, StartError>
     where
@@ -163,6 +163,7 @@ impl Start {
         let clients = port.or_else(|| Some(Box::new(settings.client_network.clone()?)));
         announce_clients(&mut lock(&life).contacts, &settings, client_address);
 
+        let views = std::mem::take(&mut self.state.views);
         let environment = Environment {
             storage: self.storage,
             transport: transport.clone(),
@@ -229,7 +230,7 @@ impl Start {
             tls: settings.tls.zip(protection.tls),
         };
         runtime.spawn(async move {
-            let outcome = node.run().await;
+            let outcome = node.with_views(views).run().await;
             if let Err(error) = endpoint.outcome.get_or_init(|| outcome) {
                 observer(&Event::Failed(error.clone()));
             }

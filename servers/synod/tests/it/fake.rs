@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use synod::bytes::Bytes;
-use synod::durable::{Durable, Export, Result};
+use synod::durable::{Durable, Export, Result, View};
 use synod::{Api, Context};
 
 use crate::support::PATIENCE;
@@ -41,6 +41,7 @@ pub(crate) struct Contents {
     pub(crate) panicking: &'static str,
     /// Makes the next export of any disk with this flag fail after its data.
     pub(crate) export_fails_once: Arc<AtomicBool>,
+    pub(crate) views: usize,
     held: &'static str,
 }
 
@@ -66,7 +67,7 @@ impl Disk {
         self.lock().calls.iter().filter(|it| **it == call).count()
     }
 
-    /// Makes a call wait, until another one or `""` is named.
+    /// Makes the calls with these names wait, until others or `""` are named.
     pub(crate) fn hold(&self, call: &'static str) {
         self.lock().held = call;
         self.0.1.notify_all();
@@ -74,7 +75,7 @@ impl Disk {
 
     fn call(&self, name: &'static str) -> Result<()> {
         self.lock().calls.push(name);
-        let is_held = |contents: &mut Contents| contents.held == name;
+        let is_held = |contents: &mut Contents| contents.held.split(' ').any(|it| it == name);
         drop(self.0.1.wait_timeout_while(self.lock(), PATIENCE, is_held));
         let panics = self.lock().panicking == name;
         assert!(!panics, "{name} panics");
@@ -151,6 +152,18 @@ impl Durable for Fake {
         assert!(self.transaction.is_none());
         self.disk.call("query")?;
         Ok(self.disk.lock().committed.rows.join(" "))
+    }
+
+    fn views(&self) -> Result<Vec<View<Self>>> {
+        let view = |_| -> View<Self> {
+            let disk = self.disk.clone();
+            Box::new(move |()| {
+                disk.call("view")?;
+                let rows = disk.lock().committed.rows.join(" ");
+                disk.call("query").map(|()| rows)
+            })
+        };
+        Ok((0..self.disk.lock().views).map(view).collect())
     }
 
     fn snapshot(&self) -> Result<Export> {

@@ -7,12 +7,14 @@ mod peers;
 mod tls;
 
 use std::path::Path;
+use std::time::Duration;
 
 use futures::FutureExt as _;
 use futures::future::{LocalBoxFuture, join_all};
 use synod::{FailureKind, Server, ServerBuilder};
 use synod_testkit::wait::eventually;
 
+use crate::fake::Disk;
 use crate::pods::Log;
 use crate::support::{Counters, PATIENCE, Site, serve};
 
@@ -58,6 +60,7 @@ async fn a_server_prints_every_message_of_its_page() {
         peers::older_copy,
         peers::other_clusters,
         peers::missing_address,
+        slow_query,
     ];
     assert_printed("messages.md", &scenes, KINDS).await;
 }
@@ -66,6 +69,19 @@ async fn a_server_prints_every_message_of_its_page() {
 async fn a_server_prints_every_message_about_tls() {
     let scenes = scenes![tls::wrong_certificates, tls::clients, tls::crowded];
     assert_printed("tls.md", &scenes, &[]).await;
+}
+
+async fn slow_query(log: Log) {
+    let disk = Disk::default();
+    disk.hold("query");
+    let node = log.of(synod::test::MemoryCluster::new(1).node(1), "event");
+    let server = node.start_durable(disk.open()).await.unwrap();
+    let client = server.client().with_timeout(Duration::from_millis(200));
+    let is_slow = |error: synod::RequestError| error.to_string().contains("slow query");
+    eventually(async || client.query(&()).await.is_err_and(is_slow)).await;
+
+    disk.hold("");
+    eventually(async || log.has(&["because of the query"])).await;
 }
 
 async fn assert_printed(page: &str, scenes: &[Scene], further: &[&str]) {

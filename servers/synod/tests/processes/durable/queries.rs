@@ -1,0 +1,262 @@
+//! Slow queries, with and without views.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use futures::future::join_all;
+use futures::{FutureExt as _, StreamExt as _};
+use synod::test::MemoryCluster;
+use synod::{Client, Divergence, ReadLevel, Server};
+use synod_testkit::wait::eventually;
+use tokio::runtime::{Builder, Handle};
+use tokio::task::JoinHandle;
+use tokio::time::{sleep, timeout};
+
+use super::{add, rows, submit};
+use crate::fake::{Disk, Fake};
+use crate::support::{PATIENCE, all_ready, assert_says, on_all, patient, soon};
+
+/// Longer than a first attempt, and than a long poll.
+const LONG: Duration = Duration::from_millis(2500);
+
+/// A cluster with the row `a`.
+struct Lab {
+    cluster: MemoryCluster,
+    servers: Vec<Server<Fake>>,
+    disks: Vec<Disk>,
+    remote: Client<Fake>,
+    events: Arc<Mutex<String>>,
+}
+
+impl Lab {
+    async fn new(nodes: u64, views: usize) -> Self {
+        Self::on(synod::Protocol::Raft, nodes, views, |_| Handle::current()).await
+    }
+
+    async fn on(
+        protocol: synod::Protocol,
+        nodes: u64,
+        views: usize,
+        runtime: impl Fn(usize) -> Handle,
+    ) -> Self {
+        let cluster = MemoryCluster::new(nodes);
+        let disks = Vec::from_iter((0..nodes).map(|_| Disk::default()));
+        let events = Arc::<Mutex<String>>::default();
+        let started = cluster.start(|id, node| {
+            let disk = &disks[id as usize - 1];
+            disk.lock().views = views;
+            let events = Arc::clone(&events);
+            let node = node.on_event(move |it| events.lock().unwrap().push_str(&it.to_string()));
+            let node = node.verify_every(None).on_divergence(Divergence::Repair);
+            let start = node.protocol(protocol).start_durable(disk.open());
+            runtime(id as usize - 1).spawn(start).map(Result::unwrap)
+        });
+        let servers = soon(started).await.unwrap();
+        let remote = cluster.client().build().unwrap().with_timeout(PATIENCE);
+        remote.submit(add("a")).await.unwrap();
+        all_ready(&servers).await;
+        Self {
+            cluster,
+            servers,
+            disks,
+            remote,
+            events,
+        }
+    }
+
+    fn hold(&self, call: &'static str) {
+        self.disks.iter().for_each(|disk| disk.hold(call));
+    }
+
+    fn queries(&self) -> usize {
+        self.disks.iter().map(|disk| disk.count("query")).sum()
+    }
+
+    /// Starts a query that waits after it has read. Returns it with the position of its node.
+    async fn report(&self, client: &Client<Fake>) -> (JoinHandle<String>, usize) {
+        self.hold("query");
+        let report = ask(client);
+        eventually(async || self.queries() > 0).await;
+
+        let has_it = |disk: &Disk| disk.count("query") > 0;
+        self.disks
+            .iter()
+            .filter(|it| !has_it(it))
+            .for_each(|it| it.hold(""));
+        (report, self.disks.iter().position(has_it).unwrap())
+    }
+}
+
+fn ask(client: &Client<Fake>) -> JoinHandle<String> {
+    let client = client.clone();
+    tokio::spawn(async move { client.query(&()).await.unwrap() })
+}
+
+#[tokio::test]
+async fn a_slow_query_runs_once_and_warns_without_views() {
+    let case = async |views, place, kind| {
+        let lab = Lab::new(2, views).await;
+        let local = patient(&lab.servers[0]);
+        let client = if place == "local" {
+            &local
+        } else {
+            &lab.remote
+        };
+        let mut watch = client.watch(&());
+        let answer = async {
+            match kind {
+                "query" => client.query(&()).await,
+                "stale" => client.query_at(&(), ReadLevel::Stale).await,
+                _ => watch.next().await.unwrap(),
+            }
+        };
+        lab.hold("query");
+        let release = async {
+            sleep(LONG).await;
+            lab.hold("");
+        };
+        assert_eq!(tokio::join!(answer, release).0.unwrap(), "v1 a");
+        if kind == "watch" {
+            timeout(LONG, watch.next()).await.unwrap_err();
+        }
+        assert_eq!(lab.queries(), 1, "{views} views, {place} {kind}");
+
+        let warns = || {
+            lab.events
+                .lock()
+                .unwrap()
+                .contains("s because of the query None")
+        };
+        eventually(async || warns() == (views == 0)).await;
+        lab.remote.submit(add("b")).await.unwrap();
+        assert_eq!(soon(watch.next()).await.unwrap().unwrap(), "v1 a b");
+    };
+    let setups = [(0, "local"), (0, "remote"), (2, "local"), (2, "remote")];
+    let kinds = |(views, place)| ["query", "stale", "watch"].map(|kind| case(views, place, kind));
+    join_all(setups.into_iter().flat_map(kinds)).await;
+}
+
+#[tokio::test]
+async fn a_query_beyond_its_deadline_names_the_cause() {
+    let lab = Lab::new(1, 2).await;
+    lab.hold("query");
+    let clients = [lab.remote.clone(), lab.servers[0].client()];
+    join_all(clients.map(async |client| {
+        let client = client.with_timeout(LONG);
+        let answers = tokio::join!(client.query(&()), client.query_within(&(), LONG));
+        assert_says(answers.0, "query is still running");
+        assert_says(answers.1, "query is still running");
+    }))
+    .await;
+    assert_eq!(lab.queries(), 2, "one on each view");
+    lab.hold("");
+}
+
+#[tokio::test]
+async fn requests_avoid_a_leader_that_a_query_holds_up() {
+    on_all(async |protocol| {
+        let lab = Lab::on(protocol, 3, 0, |_| Handle::current()).await;
+        let (report, at) = lab.report(&lab.remote).await;
+        assert_eq!(lab.remote.query(&()).await.unwrap(), "v1 a");
+        let proposals = || lab.servers[at].node().metrics().proposals;
+        let before = proposals();
+        for count in 3..10 {
+            assert_eq!(lab.remote.submit(add("b")).await.unwrap(), count);
+        }
+        assert_eq!(proposals(), before, "a command has waited on {protocol}");
+
+        lab.hold("");
+        assert_eq!(report.await.unwrap(), "v1 a");
+        all_ready(&lab.servers).await;
+        assert_eq!(lab.queries(), 2);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_client_leaves_a_node_that_hangs_or_is_lost_during_a_report() {
+    let lab = Lab::new(3, 2).await;
+    let (report, at) = lab.report(&lab.remote).await;
+    // An equal query has keep-alives, and this one waits for a commit.
+    lab.disks[at].hold("query commit");
+    submit(&lab.servers[(at + 1) % 3], add("b")).await;
+    assert_eq!(lab.remote.query(&()).await.unwrap(), "v1 a b");
+
+    lab.cluster.isolate(at as u64 + 1);
+    assert_eq!(report.await.unwrap(), "v1 a b");
+    lab.hold("");
+}
+
+#[tokio::test]
+async fn a_client_leaves_a_node_that_freezes_during_its_report() {
+    let mut builder = Builder::new_multi_thread();
+    let runtimes = [(); 3].map(|()| builder.worker_threads(1).enable_all().build().unwrap());
+    let lab = Lab::on(synod::Protocol::Raft, 3, 1, |at| {
+        runtimes[at].handle().clone()
+    })
+    .await;
+    let (report, at) = lab.report(&lab.remote.with_timeout(PATIENCE / 3)).await;
+    sleep(LONG / 2).await;
+    assert_eq!(lab.queries(), 1);
+
+    let (thaw, frozen) = std::sync::mpsc::channel::<()>();
+    runtimes[at].spawn(async move { frozen.recv() });
+    assert_eq!(report.await.unwrap(), "v1 a");
+    drop(thaw);
+    lab.hold("");
+    for runtime in runtimes {
+        runtime.shutdown_background();
+    }
+}
+
+#[tokio::test]
+async fn a_token_covers_the_commands_that_overtake_a_view() {
+    let lab = Lab::new(1, 1).await;
+    lab.hold("view");
+    let report = ask(&lab.remote);
+    eventually(async || lab.disks[0].count("view") == 1).await;
+    submit(&lab.servers[0], add("b")).await;
+
+    lab.hold("");
+    assert_eq!(report.await.unwrap(), "v1 a b");
+    assert!(lab.remote.token() >= lab.servers[0].client().token());
+}
+
+#[tokio::test]
+async fn an_answer_from_before_a_repair_is_withheld() {
+    let lab = Lab::new(3, 2).await;
+    lab.disks[2].lock().committed.rows[0] = "damaged".into();
+    let (report, _) = lab.report(&patient(&lab.servers[2])).await;
+    // Only a slow query can outlast a repair.
+    sleep(LONG / 10).await;
+    lab.cluster
+        .client()
+        .build_admin()
+        .unwrap()
+        .verify()
+        .await
+        .ok();
+    eventually(async || lab.disks[2].count("restored") == 1).await;
+    all_ready(&lab.servers).await;
+
+    lab.hold("");
+    assert_eq!(report.await.unwrap(), "v1 a");
+}
+
+#[tokio::test]
+async fn a_view_survives_a_panic_and_a_shutdown_waits_for_it() {
+    let lab = Lab::new(1, 1).await;
+    let server = &lab.servers[0];
+    lab.disks[0].lock().panicking = "view";
+    assert_says(lab.remote.query(&()).await, "panicked");
+    lab.disks[0].lock().panicking = "";
+
+    let (report, _) = lab.report(&patient(server)).await;
+    timeout(LONG / 10, server.shutdown()).await.unwrap_err();
+    lab.hold("");
+    assert_eq!(report.await.unwrap(), "v1 a");
+    soon(server.stopped()).await.unwrap();
+
+    let server = super::start(lab.cluster.node(1), &lab.disks[0]).await;
+    assert_eq!(rows(&server).await, "v1 a");
+}
