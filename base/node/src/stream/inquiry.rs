@@ -14,7 +14,10 @@ use super::{BoxStream, HandshakeError, Identity, Refusal};
 use crate::sync::lock;
 
 /// The longest question or answer, in bytes.
-const MAX_TEXT: usize = 65_000;
+const MAX_TEXT: usize = 16 << 20;
+
+/// A text of this length continues in the next greeting. `d84831b1` sends at most one byte less.
+const FULL: usize = 65_001;
 
 /// The first protocol version with inquiries.
 const SINCE: u16 = 3;
@@ -34,7 +37,7 @@ pub(crate) async fn ask<M>(
             "its version has no inquiries".into(),
         ));
     }
-    let question = from_here(shared, question)?;
+    check_length(&question)?;
     let unreachable = |error: std::io::Error| HandshakeError::Connect(error.to_string());
     let addresses = resolve(shared, address).await.map_err(unreachable)?;
     let exchange = async {
@@ -44,7 +47,7 @@ pub(crate) async fn ask<M>(
             .connect(peer, stream.map_err(unreachable)?)
             .await;
         let mut secured = secured.map_err(|e| HandshakeError::Security(e.to_string()))?;
-        send(&mut secured.stream, &question).await?;
+        send_text(shared, &mut secured.stream, &question).await?;
         let answer = match receive(&mut secured.stream).await? {
             Opening::Inquiry(answer) => answer,
             Opening::Greeting(Greeting::Refuse(why)) => return Err(HandshakeError::Refused(why)),
@@ -53,7 +56,10 @@ pub(crate) async fn ask<M>(
             }
         };
         check(shared, &answer, &*secured.identity).map_err(HandshakeError::Refused)?;
-        Ok((answer.from, answer.text))
+        Ok((
+            answer.from,
+            complete(&mut secured.stream, answer.text).await?,
+        ))
     };
     let within = shared.config.timing.handshake;
     let done = timeout(&*shared.clock, within, exchange).await;
@@ -83,16 +89,48 @@ pub(crate) async fn answer<M>(
     mut stream: BoxStream,
     asked: Inquiry,
 ) -> Result<(), HandshakeError> {
+    let question = complete(&mut stream, asked.text).await?;
     let respond = shared.config.on_inquiry.as_ref();
-    if let Some(answer) = respond.and_then(|respond| respond(asked.from, asked.text)) {
-        send(&mut stream, &from_here(shared, answer)?).await?;
+    if let Some(answer) = respond.and_then(|respond| respond(asked.from, question)) {
+        check_length(&answer)?;
+        send_text(shared, &mut stream, &answer).await?;
     }
     // The caller may have closed its end already.
     _ = stream.close().await;
     Ok(())
 }
 
-fn from_here<M>(shared: &Shared<M>, text: Bytes) -> Result<Inquiry, DecodeError> {
+async fn send_text<M>(
+    shared: &Shared<M>,
+    stream: &mut BoxStream,
+    text: &Bytes,
+) -> Result<(), HandshakeError> {
+    for start in (0..=text.len()).step_by(FULL) {
+        let part = Inquiry {
+            cluster: shared.config.cluster,
+            from: shared.config.node,
+            text: text.slice(start..text.len().min(start + FULL)),
+        };
+        send(stream, &part).await?;
+    }
+    Ok(())
+}
+
+/// Reads the rest of a text, whose sender has been checked.
+async fn complete(stream: &mut BoxStream, mut part: Bytes) -> Result<Bytes, HandshakeError> {
+    let mut text = part.to_vec();
+    while part.len() == FULL {
+        let Opening::Inquiry(next) = receive(stream).await? else {
+            return Err(HandshakeError::OutOfTurn);
+        };
+        part = next.text;
+        text.extend_from_slice(&part);
+        check_length(&text)?;
+    }
+    Ok(text.into())
+}
+
+const fn check_length(text: &[u8]) -> Result<(), DecodeError> {
     if text.len() > MAX_TEXT {
         return Err(DecodeError::TooLong {
             what: "inquiry",
@@ -100,10 +138,5 @@ fn from_here<M>(shared: &Shared<M>, text: Bytes) -> Result<Inquiry, DecodeError>
             limit: MAX_TEXT as u64,
         });
     }
-    let (cluster, from) = (shared.config.cluster, shared.config.node);
-    Ok(Inquiry {
-        cluster,
-        from,
-        text,
-    })
+    Ok(())
 }
