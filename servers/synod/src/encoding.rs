@@ -72,6 +72,7 @@
 pub(crate) mod contrast;
 mod order;
 mod reader;
+pub(crate) mod reading;
 pub(crate) mod round_trip;
 #[cfg(test)]
 mod tests;

@@ -2,6 +2,7 @@
 
 mod backup;
 mod budget;
+mod build;
 mod connections;
 mod gate;
 mod listener;
@@ -10,7 +11,7 @@ mod reachability;
 mod readiness;
 mod service;
 
-pub(crate) use gate::{Gate, Rules};
+pub(crate) use gate::{Gate, Question, Rules};
 pub(crate) use listener::accept;
 pub(crate) use operations::Operations;
 pub(crate) use reachability::{Reachability, advice};

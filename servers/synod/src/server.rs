@@ -11,6 +11,7 @@ mod leadership;
 mod links;
 mod open;
 mod protocol;
+mod readings;
 mod recovery;
 mod repair;
 mod restore;

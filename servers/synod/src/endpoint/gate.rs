@@ -5,15 +5,17 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
+use bytes::Bytes;
+use futures::channel::{mpsc, oneshot};
 use futures::stream::BoxStream;
 use synod_core::client::{ClientAnswer, ClientRequest, RequestId};
 use synod_core::{Clock as _, Encode as _, Instant, LogIndex};
 use synod_node::Handle;
 use synod_time::timeout;
 
-use super::Readiness;
+use super::{Readiness, build};
 use crate::api::Api;
-use crate::encoding::{decode, may_have_nested_option, variant, variants};
+use crate::encoding::{failure, may_have_nested_option, reading, variant, variants};
 use crate::engine::{Control, Shared};
 use crate::failure::{UPGRADE_MEMBER, UPGRADE_MEMBERS};
 use crate::membership::{Life, Release, View};
@@ -23,18 +25,19 @@ use crate::wire::{ATTEMPT, SLOW_SYNCS};
 /// The time in which a node learns the release of a peer that has just restarted.
 const GOSSIP: Duration = Duration::from_millis(250);
 
-/// Returns the version that a valid command needs.
-type Check = fn(&[u8]) -> Result<u32, String>;
+/// Returns the version that a valid command needs, and its reading if that has lost a value.
+type Check = fn(&[u8]) -> Result<(u32, Option<Bytes>), String>;
 
 /// Returns a stream that yields when a watch must run a query again, or `None` if any entry may
 /// change the answer.
-type Changes = dyn Fn(&bytes::Bytes) -> Option<BoxStream<'static, ()>> + Send + Sync;
+type Changes = dyn Fn(&Bytes) -> Option<BoxStream<'static, ()>> + Send + Sync;
 
 /// What a server knows of its application's commands and queries. The default accepts all bytes.
 #[derive(Clone, Default)]
 pub(crate) struct Rules {
     pub(crate) release: Release,
     check: Option<Check>,
+    read: Option<fn(&[u8]) -> Bytes>,
     /// Whether a member may run `4cfb0ae`, which ignores upgrades and would diverge. Then even a
     /// cluster without a request waits for all members, and a node announces no version beyond 1
     /// before it has a snapshot of that one.
@@ -53,48 +56,84 @@ pub(crate) struct Gate {
     pub(crate) has_time: AtomicBool,
     /// The end of the wait for that time, because peers of earlier releases never tell theirs.
     pub(crate) time_deadline: OnceLock<Instant>,
+    /// The queue for members of other builds. Each entry belongs to a request under way.
+    pub(crate) questions: mpsc::UnboundedSender<Question>,
+}
+
+/// The question whether all members read a command alike. It is dropped if too few answer.
+pub(crate) struct Question {
+    pub(crate) command: Bytes,
+    pub(crate) objection: oneshot::Sender<Option<String>>,
 }
 
 impl Rules {
     pub(crate) fn of<S: Api>() -> Self {
-        let commands = variants::<S::Command>().iter().map(ToString::to_string);
-        let check: Option<Check> = Some(|command| {
-            let command = decode(command).map_err(|error| error.to_string())?;
-            S::validate(&command).map(|()| S::since(&command))
-        });
-        let release = Release {
-            version: S::VERSION,
-            commands: commands.collect(),
-        };
         Self {
-            release,
-            check,
+            release: Release::new(S::VERSION, variants::<S::Command>(), build::of::<S>()),
+            check: Some(|command| {
+                let (command, lossy) =
+                    reading::decode_lossy(command).map_err(|it| it.to_string())?;
+                S::validate(&command).map(|()| (S::since(&command), lossy))
+            }),
+            read: Some(reading::of::<S::Command>),
             ..Self::default()
         }
+    }
+
+    /// Returns the [`reading`] of a command by this build.
+    pub(crate) fn reading(&self, command: &[u8]) -> Bytes {
+        let read = self.read.unwrap_or(Bytes::copy_from_slice);
+        catch_unwind(|| read(command)).unwrap_or_else(|_| failure("the decoder has panicked"))
     }
 }
 
 impl Gate {
-    /// Returns the answer to a command that must not be proposed.
+    /// Returns the answer to a command that must not be proposed. May replace it by its reading.
     pub(super) async fn check(
         &self,
-        command: &[u8],
+        command: &mut Bytes,
         readiness: &Readiness,
     ) -> Option<ClientAnswer> {
-        let check = self.rules.check.unwrap_or(|_| Ok(0));
+        let check = self.rules.check.unwrap_or(|_| Ok((0, None)));
         let panicked = |_| Err("the check of the command has panicked".into());
-        let since = match catch_unwind(|| check(command)).unwrap_or_else(panicked) {
-            Ok(since) => since,
+        let sent = &command[..];
+        let (since, lossy) = match catch_unwind(|| check(sent)).unwrap_or_else(panicked) {
+            Ok(checked) => checked,
             Err(why) => return Some(ClientAnswer::Refused(why)),
         };
         if !self.await_time().await {
             return Some(ClientAnswer::NotLeader);
         }
-        if self.obstacle(command, since).is_none() && self.upgrade().is_none() {
+        let is_current = since <= self.engine.version() && self.upgrade().is_none();
+        let builds = lock(&self.life).contacts.other_builds();
+        if is_current && lossy.is_none() && builds.is_empty() {
             return None;
         }
+
         // Boxed, so that the future of every command stays small.
-        Box::pin(self.check_again(command, since, readiness)).await
+        if (!is_current || self.obstacle(command, since).is_some())
+            && let Some(answer) = Box::pin(self.check_again(command, since, readiness)).await
+        {
+            return Some(answer);
+        }
+
+        // A later release may know the value that this one drops, and would apply it in a replay.
+        // The value stays while the build of a member is unknown, because that member may need it.
+        let replacement = lossy.filter(|_| builds.values().all(Option::is_some));
+        if !builds.is_empty() && self.rules.read.is_some() {
+            for command in [&*command].into_iter().chain(&replacement).cloned() {
+                let (objection, answer) = oneshot::channel();
+                let question = Question { command, objection };
+                _ = self.questions.unbounded_send(question);
+                match answer.await {
+                    Ok(None) => {}
+                    Ok(Some(why)) => return Some(ClientAnswer::Refused(why)),
+                    Err(_) => return Some(ClientAnswer::NotLeader),
+                }
+            }
+        }
+        *command = replacement?;
+        None
     }
 
     /// Repeats the check with the latest knowledge, so that a refusal is not due to a restart.
@@ -136,8 +175,8 @@ impl Gate {
                 "{member} has a release of synod that cannot decode `Some(None)` or `Some(())`; {UPGRADE_MEMBER}"
             ));
         }
-        // This protects an application that has forgotten `since`.
-        let name = variant(command).filter(|_| !self.rules.release.commands.is_empty())?;
+        // The card also speaks for a member that cannot be asked: it is down, or runs `d84831b1`.
+        let name = variant(command).filter(|_| !self.rules.release.variants().is_empty())?;
         let member = contacts.without_command(name)?;
         Some(format!(
             "{member} does not know the command `{name}`; {UPGRADE_MEMBER}"

@@ -9,6 +9,9 @@ use crate::addresses::{parse_address, parse_name};
 /// The most earlier addresses in a contact.
 const FORMER: usize = 4;
 
+/// The beginning of the build in a [`Release`].
+const BUILD: &str = "#build ";
+
 /// The question and the answer of every inquiry, and the content of the file `members`. A later version may add
 /// fields at the end.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
@@ -57,8 +60,9 @@ pub(crate) struct Contact {
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub(crate) struct Release {
     pub(crate) version: u32,
-    /// The variants of its commands. Empty if they are unknown.
-    pub(crate) commands: Vec<String>,
+    /// The variants of its commands, if they are known, and then its build. `d84831b1` takes the
+    /// build for one more variant, so it stores it and passes it on.
+    commands: Vec<String>,
 }
 
 /// A committed membership. With the index 0, it may be an uncommitted one of a restarted node.
@@ -145,6 +149,23 @@ impl Contact {
                 .name
                 .iter()
                 .all(|name| parse_name(name).as_ref() == Ok(name))
+    }
+}
+
+impl Release {
+    pub(crate) fn new(version: u32, variants: &[&str], build: u64) -> Self {
+        let mut commands = Vec::from_iter(variants.iter().map(ToString::to_string));
+        commands.push(format!("{BUILD}{build:x}"));
+        Self { version, commands }
+    }
+
+    /// Returns the identity of the program. A state over bytes has none, nor has `d84831b1`.
+    pub(crate) fn build(&self) -> Option<&String> {
+        self.commands.last().filter(|it| it.starts_with(BUILD))
+    }
+
+    pub(crate) fn variants(&self) -> &[String] {
+        &self.commands[..self.commands.len() - usize::from(self.build().is_some())]
     }
 }
 

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use futures::FutureExt as _;
-use futures::channel::oneshot;
+use futures::channel::{mpsc, oneshot};
 use futures::future::{OptionFuture, RemoteHandle, abortable, join, lazy};
 use synod_core::replicated_log::{FailStop, LogConfig, Restored};
 use synod_core::{Clock as _, Decode, Encode, LogStorage, ReplicatedLog};
@@ -21,10 +21,10 @@ use super::event::{self, Event};
 use super::links::Links;
 use super::protocol::Builders;
 use super::running::Running;
-use super::{comparison, directory, duties, inquiries};
+use super::{comparison, directory, duties, inquiries, readings};
 use crate::address_book::AddressBook;
 use crate::client::{RawClient, Route};
-use crate::endpoint::{self, Endpoint, Gate, Operations, Reachability, Readiness, Rules};
+use crate::endpoint::{self, Endpoint, Gate, Operations, Question, Reachability, Readiness, Rules};
 use crate::engine::Engine;
 use crate::error::StartError;
 use crate::membership::{Contacts, Input, Life, Stop};
@@ -95,10 +95,12 @@ impl Start {
 
         let (observer, hints) = (settings.observer(), Arc::clone(&reachability));
         let engine = Arc::clone(&self.state.shared);
+        let rules = self.rules.clone();
         let cards = driver::respond(Arc::clone(&life), runtime.clone());
         let (shared, version) = (Arc::clone(&engine), self.rules.release.version);
         let stream = self.transport.on_inquiry(move |from, question| {
             inquiries::answer(&shared, version, from, question.clone())
+                .or_else(|| readings::answer(&rules, &question))
                 .or_else(|| cards(from, question))
         });
         // A node of `4cfb0ae` ignores upgrades and would diverge, so it must neither follow nor lead.
@@ -175,7 +177,9 @@ impl Start {
         let (node, handle) = Node::new(log, state, environment, config);
         let shared = Arc::clone(&engine);
         let node = node.postpone_snapshots_while(move || shared.is_replaying());
+        let (questions, asked) = mpsc::unbounded();
         let gate = Gate {
+            questions,
             rules: self.rules,
             time_deadline: OnceLock::new(),
             has_time: self.restored.state.is_none().into(),
@@ -217,7 +221,7 @@ impl Start {
         let mut accept = accept.map(Box::pin);
         // A tunnel refuses clients until the first poll, which must not be later than the start.
         _ = futures::poll!(OptionFuture::from(accept.as_mut()));
-        let upkeep = upkeep(driver, Arc::clone(&endpoint), links, &settings);
+        let upkeep = upkeep(driver, Arc::clone(&endpoint), links, asked, &settings);
         let (background, stop_background) = abortable(join(OptionFuture::from(accept), upkeep));
         let background = spawn(&runtime, background.map(drop));
         let running = Running {
@@ -254,6 +258,7 @@ fn upkeep(
     mut driver: Driver,
     endpoint: Arc<Endpoint>,
     links: Arc<dyn Links>,
+    questions: mpsc::UnboundedReceiver<Question>,
     settings: &Settings,
 ) -> impl Future<Output = ()> + use<> {
     let observer = settings.observer();
@@ -274,7 +279,8 @@ fn upkeep(
             links: &*links,
         };
         let compare = comparison::run(members, &options, &observer);
-        futures::join!(live, duties::run(&endpoint, &observer), compare);
+        let ask = readings::run(members, questions);
+        futures::join!(live, duties::run(&endpoint, &observer), compare, ask);
     }
 }
 

@@ -1,11 +1,15 @@
 //! The changes of types that `synod::encoding` allows, and those that it detects.
 
+use std::collections::{BTreeMap, HashSet};
+
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use synod::Replicated;
 use synod::encoding::{decode, encode};
+use synod::test::MemoryCluster;
+use synod::{Replicated, Server};
 
-use crate::support::{Site, assert_says};
+use crate::pods::Log;
+use crate::support::{PATIENCE, Site, all_ready, assert_says, stop_all};
 
 #[derive(Serialize, Deserialize, PartialEq, Debug)]
 enum First {
@@ -150,8 +154,8 @@ fn an_unknown_field_is_found_in_every_position() {
         Newtype(Newtype<T>),
         Tuple(u128, std::net::IpAddr, T),
         Struct { list: Vec<T> },
-        Value(std::collections::BTreeMap<u8, T>),
-        Key(std::collections::BTreeMap<T, u8>),
+        Value(BTreeMap<u8, T>),
+        Key(BTreeMap<T, u8>),
     }
     #[derive(Serialize, Deserialize)]
     struct Newtype<T>(T);
@@ -178,4 +182,254 @@ fn an_unknown_field_is_found_in_every_position() {
         decode::<Nest<Later>>(&bytes).unwrap();
         assert_says(decode::<Nest<Earlier>>(&bytes), text);
     }
+}
+
+/// Defines the commands of a release that has forgotten its version.
+macro_rules! release {
+    ($name:ident, $count:ty, $rate:literal, [$($variant:ident)?], [$($field:ident)?]) => {
+        mod $name {
+            use super::*;
+
+            #[derive(Serialize, Deserialize)]
+            pub(super) enum Command {
+                Plain(Pay),
+                Tag(Tag),
+                Untagged(Untagged),
+                Flatten { #[serde(flatten)] pay: Pay },
+                Inner(Inner),
+                Other(Other),
+                Count($count),
+                Rate { #[serde(default = "rate")] rate: u8 },
+                Bare { $($field: Option<u8>)? },
+                Filled { $(#[serde(default)] $field: u8)? },
+            }
+
+            #[derive(Serialize, Deserialize)]
+            pub(super) struct Pay {
+                pub(super) items: HashSet<u32>,
+                $(#[serde(default, skip_serializing_if = "Option::is_none")]
+                pub(super) $field: Option<u8>,)?
+            }
+
+            #[derive(Serialize, Deserialize)]
+            #[serde(tag = "type")]
+            pub(super) enum Tag { Pay(Pay) }
+
+            #[derive(Serialize, Deserialize)]
+            #[serde(untagged)]
+            pub(super) enum Untagged { Pay(Pay) }
+
+            #[derive(Serialize, Deserialize)]
+            pub(super) enum Inner { Cash, $($variant)? }
+
+            #[derive(Serialize, Deserialize)]
+            pub(super) enum Other { $($variant,)? #[serde(other)] Unknown }
+
+            const fn rate() -> u8 { $rate }
+
+            pub(super) async fn start(cluster: &MemoryCluster, id: u64) -> Server<History<Command>> {
+                let server = cluster.node(id).start(History(Vec::new())).await.unwrap();
+                server.ready(PATIENCE).await.unwrap();
+                server
+            }
+        }
+    };
+}
+release!(old, u8, 2, [], []);
+release!(new, u128, 3, [Card], [tip]);
+
+/// Returns a payment behind each attribute.
+fn payments(items: u32, tip: Option<u8>) -> [bytes::Bytes; 4] {
+    let pay = || new::Pay {
+        items: (0..items).collect(),
+        tip,
+    };
+    let all = [
+        new::Command::Plain(pay()),
+        new::Command::Tag(new::Tag::Pay(pay())),
+        new::Command::Untagged(new::Untagged::Pay(pay())),
+        new::Command::Flatten { pay: pay() },
+    ];
+    all.map(|it| encode(&it).unwrap())
+}
+
+#[tokio::test]
+async fn a_rollout_without_a_version_admits_only_commands_that_all_read_alike() {
+    let cluster = MemoryCluster::new(3);
+    let old = futures::future::join_all([1, 2, 3].map(|id| old::start(&cluster, id))).await;
+    old[0].shutdown().await.unwrap();
+    let one = new::start(&cluster, 1).await;
+
+    let bytes = |command: new::Command| encode(&command).unwrap();
+    let without_fields = |name| encode(&BTreeMap::from([(name, BTreeMap::<u8, u8>::new())]));
+    let mut refused = vec![
+        (
+            bytes(new::Command::Inner(new::Inner::Card)),
+            "variant `Card`",
+        ),
+        (bytes(new::Command::Other(new::Other::Card)), "\"Card\""),
+        (encode(&BTreeMap::from([("Count", 300)])).unwrap(), "300"),
+        (without_fields("Rate").unwrap(), "reads \"rate\" as"),
+        (bytes(new::Command::Bare { tip: None }), "tip"),
+        // This one needs several frames.
+        (payments(30_000, Some(50))[1].clone(), "tip"),
+    ];
+    refused.extend(payments(12, Some(50)).map(|it| (it, "tip")));
+    let mut admitted = vec![
+        bytes(new::Command::Inner(new::Inner::Cash)),
+        bytes(new::Command::Rate { rate: 3 }),
+        encode(&old::Command::Count(200)).unwrap(),
+        without_fields("Filled").unwrap(),
+    ];
+    admitted.extend(payments(12, None));
+
+    let admits = async |client: synod::RawClient| {
+        let all = admitted.iter().map(|it| client.submit(it.clone()));
+        futures::future::try_join_all(all).await.unwrap();
+    };
+    let refuses = async |client: synod::RawClient, member| {
+        for (command, cause) in &refused {
+            let result = client.submit(command.clone()).await;
+            assert_says(result.clone(), member);
+            assert_says(result, cause);
+        }
+    };
+    futures::join!(
+        refuses(one.raw_client(), "node 2"),
+        admits(one.raw_client())
+    );
+    futures::join!(
+        refuses(old[2].raw_client(), "refused"),
+        admits(old[2].raw_client())
+    );
+
+    // Node 3 answers for its build. Later, no member of the new build runs.
+    old[1].shutdown().await.unwrap();
+    futures::join!(
+        refuses(one.raw_client(), "node 3"),
+        admits(one.raw_client())
+    );
+    let two = old::start(&cluster, 2).await;
+    one.shutdown().await.unwrap();
+    admits(two.raw_client()).await;
+
+    let rolled_back = old::start(&cluster, 1).await;
+    assert_eq!(
+        rolled_back.client().query(&()).await,
+        Ok(4 * admitted.len())
+    );
+}
+
+#[tokio::test]
+async fn a_new_field_waits_for_the_last_member_even_after_a_partition() {
+    let cluster = MemoryCluster::new(3);
+    let start = |id| old::start(&cluster, id);
+    let (one, two, three) = futures::join!(new::start(&cluster, 1), start(2), start(3));
+    let client = one.raw_client();
+    let submit = || client.submit(payments(1, Some(50))[0].clone());
+    assert_says(submit().await, "node 2");
+
+    cluster.isolate(1);
+    let heal = async {
+        one.ready(std::time::Duration::from_millis(50))
+            .await
+            .unwrap_err();
+        cluster.reconnect(1);
+    };
+    assert_says(futures::join!(submit(), heal).0, "tip");
+
+    stop_all(&[two, three]).await;
+    let rest = futures::future::join_all([2, 3].map(|id| new::start(&cluster, id))).await;
+    all_ready(&rest).await;
+    submit().await.unwrap();
+}
+
+#[test]
+fn a_hung_member_of_another_build_does_not_stop_the_writes() {
+    let cluster = MemoryCluster::new(3);
+    let running = tokio::runtime::Runtime::new().unwrap();
+    let old = [1, 2].map(|id| old::start(&cluster, id));
+    let old = running.block_on(futures::future::join_all(old));
+    let submit = async |tip| {
+        old[0]
+            .raw_client()
+            .submit(payments(1, tip)[1].clone())
+            .await
+    };
+
+    // This runtime works only within `block_on`, and keeps its links open.
+    let hung = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .unwrap();
+    let _three = hung.block_on(new::start(&cluster, 3));
+    let is_linked = async || old[0].node().report().await.unwrap().links.len() == 2;
+    hung.block_on(synod_testkit::wait::eventually(is_linked));
+    assert_says(hung.block_on(submit(Some(50))), "node 3");
+    running.block_on(submit(None)).unwrap();
+}
+
+#[tokio::test]
+async fn a_later_release_does_not_replay_a_value_that_was_dropped() {
+    let cluster = MemoryCluster::new(1);
+    let server = old::start(&cluster, 1).await;
+    let card = encode(&new::Command::Other(new::Other::Card)).unwrap();
+    for command in payments(1, Some(50)).into_iter().skip(1).chain([card]) {
+        server.raw_client().submit(command).await.unwrap();
+    }
+    server.shutdown().await.unwrap();
+
+    let server = new::start(&cluster, 1).await;
+    let mut backup = server
+        .node()
+        .backup(synod::ReadLevel::Linearizable)
+        .await
+        .unwrap();
+    let mut state = Vec::new();
+    std::io::copy(&mut backup, &mut state).unwrap();
+    let count = |name| String::from_utf8_lossy(&state).matches(name).count();
+    assert_eq!(["items", "tip", "Card"].map(count), [3, 0, 0]);
+}
+
+#[tokio::test]
+async fn a_deep_command_is_refused_and_a_deep_state_is_reported_until_it_shrinks() {
+    #[derive(Default, Serialize, Deserialize)]
+    struct Tree(Vec<Self>);
+
+    impl Replicated for Tree {
+        /// A tree, and the levels to put around it.
+        type Command = (Self, u32);
+        type Response = ();
+        type Query = ();
+        type Answer = ();
+
+        fn apply(&mut self, (tree, levels): Self::Command) {
+            *self = (0..levels).fold(tree, |tree, _| Self(vec![tree]));
+        }
+
+        fn query(&self, (): &()) {}
+    }
+
+    let (cluster, log) = (MemoryCluster::new(1), Log::default());
+    let server = log
+        .of(cluster.node(1), 1)
+        .start(Tree::default())
+        .await
+        .unwrap();
+    let deep = [&b"\x01\x92"[..], &b"\x91".repeat(50_000), b"\x90\0"].concat();
+    assert_says(server.raw_client().submit(deep.into()).await, "depth limit");
+
+    server
+        .client()
+        .submit((Tree::default(), 300))
+        .await
+        .unwrap();
+    assert_says(server.node().snapshot().await, "depth limit");
+    log.says(&["a snapshot has failed", "depth limit"]).await;
+    server
+        .client()
+        .submit((Tree::default(), 200))
+        .await
+        .unwrap();
+    server.node().snapshot().await.unwrap();
 }

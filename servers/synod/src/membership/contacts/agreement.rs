@@ -1,5 +1,7 @@
 //! What the members have in common: a version, commands, and the time.
 
+use std::collections::BTreeMap;
+
 use synod_core::{Instant, NodeId};
 
 use super::{Contacts, Release};
@@ -23,12 +25,26 @@ impl Contacts {
         members.into_iter().map(|node| self.label(node)).collect()
     }
 
+    /// Returns the members that are not known to run the build of this node, with their builds.
+    /// Every command asks this, so an empty result does not allocate.
+    pub(crate) fn other_builds(&self) -> BTreeMap<NodeId, Option<String>> {
+        let own = &self.card.own;
+        let members = self.card.view.members().chain(self.in_log.members());
+        let others = members.filter(|it| *it != own.node).filter_map(|node| {
+            // A member with a link and without a new card may have restarted with any release.
+            let is_known = |_: &_| self.current.contains_key(&node) || !self.linked.contains(&node);
+            let build = self.release(node).filter(is_known).map(Release::build);
+            (build != Some(own.release.build())).then(|| (node, build.flatten().cloned()))
+        });
+        others.collect()
+    }
+
     /// Returns the label of a member whose commands are known, and lack this one.
     pub(crate) fn without_command(&self, name: &str) -> Option<String> {
         let lacks =
             |commands: &[String]| !commands.is_empty() && !commands.iter().any(|it| it == name);
         let mut members = self.card.view.members().chain(self.in_log.members());
-        let member = members.find(|it| self.release(*it).is_some_and(|it| lacks(&it.commands)))?;
+        let member = members.find(|it| self.release(*it).is_some_and(|it| lacks(it.variants())))?;
         Some(self.label(member))
     }
 
