@@ -87,14 +87,9 @@ impl Engine {
         let is_durable = records.is_some();
         let (mut records, sessions, stored) = stored::load(records.unwrap_or_default(), cluster)
             .map_err(|why| format!("the records of the server in the database are unusable: {why}; correct its path, or start with an empty database"))?;
-        match records.contradicted() {
-            Some(verdict) if !options.skipped.contains(&verdict) => Err(history::refusal(verdict))?,
-            Some(_) | None => records.set_contradicted(None),
-        }
-        let mut history = History::default();
+        let history = History::new(&mut records, stored, &options)?;
         if stored == LogIndex::START {
             records.begin_feed(stored);
-            history.is_checked = true;
             if is_durable {
                 records.set_origin(stored::origin(&*app)?);
             }

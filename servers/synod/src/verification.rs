@@ -5,6 +5,9 @@ use std::fmt;
 
 use synod_core::{LogIndex, NodeId};
 
+/// The reason why a member was not compared that a repetition may end.
+pub(crate) const BUSY: &str = "it was catching up, or busy";
+
 /// The reaction of a node whose state differs from that of a majority of the voters. Without such
 /// a majority, all nodes only report the difference.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]

@@ -21,10 +21,23 @@ pub(super) async fn send(
 ) -> io::Result<()> {
     let runtime = &endpoint.runtime;
     let refused = |why| Response::Refused(None, why);
-    let last = match timeout(runtime, CHUNK_TIMEOUT, endpoint.node.backup(level)).await {
+    let frozen = async {
+        let backup = endpoint
+            .node
+            .backup(level)
+            .await
+            .map_err(|it| it.to_string())?;
+        // A stale backup rescues a node without a quorum, whose replay cannot end.
+        if level != ReadLevel::Stale {
+            let checked = endpoint.gate.engine.replayed().await;
+            checked.ok_or("the node has stopped")?;
+        }
+        Ok(backup)
+    };
+    let last = match timeout(runtime, CHUNK_TIMEOUT, frozen).await {
         Err(_) => refused("the node has not frozen its state in time".into()),
         Ok(_) if endpoint.gate.engine.is_isolated() => refused(Unready::Diverged.to_string()),
-        Ok(Err(error)) => refused(error.to_string()),
+        Ok(Err(why)) => refused(why),
         Ok(Ok(mut backup)) => loop {
             match runtime.unblock(move || next_chunk(backup)).await {
                 Ok(Some((chunk, rest))) => {

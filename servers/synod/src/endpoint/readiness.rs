@@ -92,7 +92,6 @@ impl Readiness {
                 *why = Unready::Outside;
             } else if let Some(index) = self.target().await.ok()? {
                 *why = Unready::Behind(index);
-                self.engine.lock().comparisons.replay_end = index;
                 let has_applied = |status: &Status| status.applied >= index;
                 if self
                     .node
@@ -100,7 +99,7 @@ impl Readiness {
                     .await
                     .is_ok()
                 {
-                    self.check_replay().await?;
+                    self.engine.end_replay(&self.runtime).await?;
                     self.has_caught_up.store(true, Relaxed);
                     // The cluster lacks a voter until then, so a rolling restart must not go on.
                     if !lock(&self.life).contacts.awaits_succession() && !self.engine.is_isolated()
@@ -115,17 +114,6 @@ impl Readiness {
             self.runtime.sleep(PAUSES.ceiling(attempt)).await;
         }
         Some(())
-    }
-
-    /// Lets the peers confirm the commands after the last checkpoint. Returns `None` if the node
-    /// has stopped.
-    async fn check_replay(&self) -> Option<()> {
-        if self.engine.is_replaying() {
-            // A verdict after the time-out still stops the node.
-            self.engine.record(&self.runtime).await;
-            self.engine.end_replay();
-        }
-        self.engine.replayed().await
     }
 
     /// Returns whether a result of this node may leave it. This waits for the check of the replay.

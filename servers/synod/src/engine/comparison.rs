@@ -12,7 +12,6 @@ use synod_core::{Chunks, Encode as _, LogIndex, NodeId, StateMachine, StateMachi
 use xxhash_rust::xxh3::Xxh3;
 
 use super::control::Transfer;
-use super::history::refusal;
 use super::shared::{Frozen, News, Part, Shared};
 use super::{Batch, Engine};
 use crate::durable;
@@ -21,15 +20,8 @@ use crate::wire::CHUNK_TIMEOUT;
 
 impl Engine {
     /// Sets the id of this node, which a named node does not know when it makes its engine.
-    /// `log_end` is the last entry of its log, or `None` if the node founds the cluster.
-    pub(crate) fn run_as(mut self, node: NodeId, log_end: Option<LogIndex>) -> Self {
+    pub(crate) fn run_as(mut self, node: NodeId) -> Self {
         self.node = Some(node);
-        if self.app.is_typed() {
-            let own = &mut self.shared.lock().comparisons;
-            own.keeps_history = self.options.verify_every.is_some();
-            own.replay_end = log_end.unwrap_or_default();
-            self.shared.is_replaying.store(log_end.is_some(), Relaxed);
-        }
         self.update_isolation();
         self
     }
@@ -57,65 +49,12 @@ impl Engine {
         });
     }
 
-    /// Takes part in a comparison. During a replay, the node keeps its digest to itself: as a
-    /// known minority, it would be excused from the check at its next start.
-    pub(super) fn compare(&mut self, index: LogIndex) -> durable::Result<()> {
-        let is_own = |node| Some(node) == self.node;
-        let is_suspect = self.shared.lock().records.suspects().any(is_own);
-        if is_suspect || !(self.history.is_checked && self.shared.is_unchecked()) {
-            return self.freeze(index, None);
-        }
-
-        self.shared.lock().comparisons.asked = index;
-        let end = self.shared.lock().comparisons.replay_end;
-        if self.history.may_hash(index, end) {
-            let began = Instant::now();
-            self.commit(index)?;
-            if let Ok(digest) = contained(|| hash(&self.shared, self.comparable())) {
-                self.history.digests.insert(index, digest);
-            }
-            self.history.hashed = index;
-            self.history.spent += began.elapsed();
-        }
-        Ok(())
-    }
-
-    /// Applies the verdict of nodes with this `VERSION`, or fails if the replay contradicts it.
-    pub(super) fn check_replay(
+    /// Freezes the state for its digest, or for the receiver of a transfer.
+    pub(super) fn freeze(
         &mut self,
         index: LogIndex,
-        found: Verification,
-        version: u32,
+        transfer: Option<Transfer>,
     ) -> durable::Result<()> {
-        let own = self.history.digests.remove(&found.index);
-        let expected = found.majority.first().copied().zip(own);
-        let differs = expected.is_some_and(|it| !found.digests.contains(&it));
-        let is_known = self.node.is_some_and(|it| found.minority().contains(&it));
-        if differs && !is_known && self.history.is_checked {
-            if version == self.app.version() {
-                // A database has committed the replay, and would continue from it at the next start.
-                self.shared.lock().records.set_contradicted(Some(index));
-                self.commit(index)?;
-                return Err(refusal(index).into());
-            }
-            if !std::mem::replace(&mut self.history.has_warned, true) {
-                self.shared.tell(News::Warning(format!(
-                    "has another state at entry {} than version {version} had; unless the type \
-                     of the state or its digest has changed, an old command has a new effect",
-                    found.index.0
-                )));
-            }
-        }
-
-        if !found.majority.is_empty() || found.has_difference() {
-            self.shared.lock().comparisons.recorded = found.index;
-        }
-        self.judge(found);
-        Ok(())
-    }
-
-    /// Freezes the state for its digest, or for the receiver of a transfer.
-    fn freeze(&mut self, index: LogIndex, transfer: Option<Transfer>) -> durable::Result<()> {
         {
             let own = &mut self.shared.lock().comparisons;
             let may_freeze = own.freezes_after.take_if(|it| *it < index).is_some();
@@ -147,7 +86,7 @@ impl Engine {
 
     /// Returns the version, the timers and the state. It leaves out the commands of timers, the
     /// sessions and the feed, in whose bytes a correct map may have any order.
-    fn comparable(&self) -> durable::Result<Chunks> {
+    pub(super) fn comparable(&self) -> durable::Result<Chunks> {
         self.check_whole()?;
         // Together with its origin, such a copy could outvote the correct state.
         let origin = self.shared.lock().records.faulty_origin();

@@ -10,14 +10,12 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use synod_core::{Chunks, LogIndex, NodeId};
-use synod_time::timeout;
 
 use super::control::{Control, Transfer};
 use super::records::Records;
 use crate::durable;
-use crate::runtime::{Runtime, lock};
+use crate::runtime::lock;
 use crate::verification::Verification;
-use crate::wire::ATTEMPT;
 
 /// The progress of an engine.
 #[derive(Default)]
@@ -63,10 +61,12 @@ pub(crate) struct Comparisons {
     pub(crate) cost: Duration,
     /// Whether this node asks for comparisons in order to leave checkpoints in the log.
     pub(crate) keeps_history: bool,
-    /// The entry of the last comparison with a majority or a difference.
-    pub(crate) recorded: LogIndex,
-    /// The last entry of the replay, as far as it is known.
-    pub(crate) replay_end: LogIndex,
+    /// The entry of the last comparison with a majority or a difference. During a replay, only
+    /// those count that have checked the state of this node.
+    pub(super) recorded: LogIndex,
+    /// Whether the replay has caught up, and waits for the digests of the peers.
+    pub(super) is_confirming: bool,
+    pub(crate) is_witness: bool,
     pub(crate) latest: Verification,
     /// The entry of the last comparison of two or more nodes.
     pub(crate) decided: LogIndex,
@@ -161,42 +161,6 @@ impl Shared {
     /// Returns whether the state may have changed since the last comparison.
     pub(crate) fn has_changed(&self) -> bool {
         self.changed() > self.lock().comparisons.asked
-    }
-
-    pub(crate) fn is_replaying(&self) -> bool {
-        self.is_replaying.load(Relaxed)
-    }
-
-    /// Returns whether the state has results of a replay that may still prove wrong.
-    pub(crate) fn is_unchecked(&self) -> bool {
-        self.is_replaying() && self.changed() > LogIndex::START
-    }
-
-    /// Ends the replay, unless it has ended the engine.
-    pub(crate) fn end_replay(&self) {
-        self.change(|state| _ = self.is_replaying.fetch_and(state.has_ended, Relaxed));
-    }
-
-    /// Waits for the end of the replay. Returns `None` if the engine ends first.
-    pub(crate) async fn replayed(&self) -> Option<()> {
-        self.wait(|_| (!self.is_replaying()).then_some(())).await
-    }
-
-    /// Has the replicas compared, unless the log has a result that covers all commands so far.
-    pub(crate) async fn record(&self, runtime: &Runtime) {
-        let changed = self.changed();
-        let after = |own: &Comparisons| {
-            (own.keeps_history && own.recorded < changed).then_some(own.latest.index.max(changed))
-        };
-        // The members may be busy with the comparison of another node that starts or stops.
-        let attempts = async {
-            for _ in 0..3 {
-                let index = after(&self.lock().comparisons)?;
-                self.comparison_after(index).await?;
-            }
-            Some(())
-        };
-        timeout(runtime, ATTEMPT, attempts).await.ok();
     }
 
     /// Returns whether this node must not answer, because its state differs from the majority's.

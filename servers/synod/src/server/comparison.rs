@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use synod_core::Clock as _;
+use synod_core::replicated_log::Role;
 use synod_monitor::Task;
 use synod_time::timeout;
 
@@ -37,8 +38,9 @@ pub(super) async fn run(members: Members<'_>, options: &Options, observer: &Obse
 /// Hashes or sends the states that the engine freezes, one at a time.
 async fn use_frozen_states(members: Members<'_>) -> Option<()> {
     let (node, engine) = (&members.endpoint.node, &members.endpoint.gate.engine);
-    let replayed = node.status().await.ok()?.last;
-    engine.lock().comparisons.freezes_after = Some(replayed);
+    let status = node.status().await.ok()?;
+    engine.lock().comparisons.freezes_after = Some(status.last);
+    engine.lock().comparisons.is_witness = status.role == Role::Witness;
     loop {
         let frozen = engine.wait(|state| state.comparisons.frozen.take()).await?;
         let mut digest = None;

@@ -14,7 +14,7 @@ use crate::durable;
 use crate::endpoint::Endpoint;
 use crate::engine::{Comparisons, Control, Part, Shared, Transfer};
 use crate::runtime::lock;
-use crate::verification::Verification;
+use crate::verification::{BUSY, Verification};
 use crate::wire::CHUNK_TIMEOUT;
 
 /// The question for the digest at an entry. A change of the digest's definition needs a new word.
@@ -143,9 +143,11 @@ fn digest(own: &Comparisons, index: LogIndex) -> Outcome {
         let digest = digest.ok_or_else(|| ("its digest takes too long".into(), 3600))?;
         digest.map_err(|why| (why, 0))
     } else if own.asked >= index {
-        Err(("it was catching up, or busy".into(), 0))
+        Err((BUSY.into(), 0))
     } else {
-        Err(("it is far behind, or a witness".into(), 3))
+        // A node that starts or stops cannot wait for a digest that never comes.
+        let seconds = if own.is_witness { 0 } else { 3 };
+        Err(("it is far behind, or a witness".into(), seconds))
     }
 }
 

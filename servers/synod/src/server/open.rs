@@ -173,7 +173,7 @@ impl Start {
         };
         let founds = self.restored.state.is_none() && log.status().voters.contains(&settings.id);
         let log_end = (!founds).then(|| self.restored.last());
-        let state = self.state.run_as(settings.id, log_end);
+        let state = self.state.run_as(settings.id).replaying(log_end);
         let (node, handle) = Node::new(log, state, environment, config);
         let shared = Arc::clone(&engine);
         let node = node.postpone_snapshots_while(move || shared.is_replaying());

@@ -5,7 +5,7 @@ use futures::future::try_join_all;
 use serde::{Deserialize, Serialize};
 use synod::core::Status;
 use synod::test::MemoryCluster;
-use synod::{Divergence, LogIndex, Replicated, Server};
+use synod::{Divergence, FailureKind, LogIndex, Replicated, Server};
 
 use crate::fake::{Command, Disk};
 use crate::pods::Log;
@@ -62,9 +62,14 @@ async fn fees<const VERSION: u32>(server: &Server<Till<VERSION>>) -> Result<u64,
     let client = patient(server);
     let why = tokio::select! {
         Ok(fees) = client.query(&()) => return Ok(fees),
-        why = soon(server.stopped()) => why.unwrap_err().to_string(),
+        why = soon(server.stopped()) => why.unwrap_err(),
     };
-    assert!(why.contains(REFUSAL), "{why}");
+    assert_eq!(
+        FailureKind::from(&why),
+        FailureKind::ChangedHistory,
+        "{why}"
+    );
+    let why = why.to_string();
     Err(why.rsplit(['(', ')']).nth(1).unwrap().parse().unwrap())
 }
 
@@ -176,6 +181,43 @@ async fn a_database_that_was_rebuilt_differently_stays_refused() {
     let rebuilt = Disk::default();
     let new = start(&rebuilt).await.unwrap();
     assert_says(soon(new.stopped()).await, REFUSAL);
-    assert_says(start(&rebuilt).await, REFUSAL);
+    let refusal = start(&rebuilt).await.unwrap_err();
+    assert_eq!(refusal.kind(), FailureKind::ChangedHistory, "{refusal}");
     start(&first).await.unwrap().ready(PATIENCE).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_database_that_has_missed_the_last_checkpoint_is_compared_before_it_answers() {
+    let cluster = MemoryCluster::new(3);
+    let disks = [(); 3].map(|()| Disk::default());
+    let start = |id| {
+        let node = cluster.node(id).on_divergence(Divergence::Repair);
+        node.start_durable(disks[id as usize - 1].open())
+    };
+    let old = cluster.start(|id, _| start(id)).await.unwrap();
+    let client = patient(&old[0]);
+    client.submit(Command::Add("a".into())).await.unwrap();
+    all_ready(&old).await;
+    kill(&old[2]).await;
+    client.submit(Command::Add("b".into())).await.unwrap();
+    let admin = cluster.client().build_admin().unwrap();
+    admin.verify().await.unwrap();
+
+    disks[2].lock().committed.rows.push("new effect".into());
+    let new = start(3).await.unwrap();
+    assert_eq!(patient(&new).query(&()).await.unwrap(), "v1 a b");
+}
+
+#[tokio::test]
+async fn a_shutdown_leaves_a_checkpoint_beside_a_witness() {
+    let cluster = MemoryCluster::new(3);
+    let node = |id| cluster.node(id).raft(move |raft| raft.witness(id == 3));
+    let old = cluster.start(|id, _| node(id).start(till::<0>(2)));
+    let old = old.await.unwrap();
+    all_ready(&old).await;
+    patient(&old[0]).submit(1000).await.unwrap();
+    old[0].shutdown().await.unwrap();
+
+    let new = node(1).start(till::<0>(3)).await.unwrap();
+    assert!(fees(&new).await.is_err());
 }
