@@ -63,13 +63,18 @@
 //! Serde shows some sets as lists: those of most other crates, copies that `into` or
 //! `serialize_with` make, and those in an enum that serde buffers for `flatten` or `tag`. So a node
 //! decodes a copy of the state in which each undeclared sequence but an `IndexSet` has duplicates.
-//! If a type drops, moves or refuses them, the node warns, and ignores the order of all these
-//! sequences until that one is declared. `Deserialize` should refuse by an error, not by a panic.
+//! If a type drops, moves or refuses them, the node ignores the order of that field, and warns of
+//! the first such field. If `Replicated::digest` hashes a value other than `self`, the warning
+//! calls that value `state`, and its other undeclared sequences may lose their order, too.
+//!
+//! The node catches a panic at the duplicates. With `panic = "abort"` it cannot, so declare each
+//! sequence whose `Deserialize` may panic.
 //!
 //! For this test, commands wait while the state is encoded, as for a snapshot, and another thread
-//! decodes it twice. A state whose lists are all declared has neither cost.
+//! decodes it twice. Each list grows by twice its first item. The search for a field that fails
+//! repeats the decoding up to 32 times, and ignores the order of the fields that it does not reach.
+//! A state whose sequences are all declared has none of these costs.
 
-pub(crate) mod contrast;
 mod order;
 mod reader;
 pub(crate) mod reading;
@@ -86,10 +91,11 @@ use rmp_serde::encode::Error;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use order::Trial;
 pub use order::{list, set};
 use reader::{Head, Reader};
-use round_trip::{HAS_UNDECLARED, UNDECLARED};
-use writer::{Mode, Undeclared, Writer};
+use round_trip::TRIAL;
+use writer::{Mode, Writer};
 
 /// The first byte of a value.
 const FORMAT: u8 = 1;
@@ -141,7 +147,7 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, EncodingError> {
 }
 
 /// Returns the hash by which nodes compare their states. It is the same on all platforms and in all
-/// releases, and is not cryptographic.
+/// releases, except that `d84831b1` ignored the order of more sequences. It is not cryptographic.
 ///
 /// The digest covers what `Serialize` shows. It does not depend on the changes of types that
 /// [the table](self#changes-of-types) allows, on the bits of a NaN, or on the sign of a zero.
@@ -170,8 +176,8 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, EncodingError> {
 ///
 /// The value is nested more than 256 levels deep, or its `Serialize` fails.
 pub fn digest<T: Serialize + ?Sized>(value: &T) -> Result<u64, EncodingError> {
-    let writer = write_with(value, Mode::Digest, MAX_STATE_DEPTH, UNDECLARED.get())?;
-    HAS_UNDECLARED.set(HAS_UNDECLARED.get() || writer.has_undeclared);
+    let writer = write_with(value, Mode::Digest, MAX_STATE_DEPTH, TRIAL.take())?;
+    TRIAL.set(writer.trial);
     Ok(xxhash_rust::xxh3::xxh3_64(&writer.out))
 }
 
@@ -256,16 +262,16 @@ pub(crate) fn failure(error: impl ToString) -> Bytes {
 }
 
 fn write<T: Serialize + ?Sized>(it: &T, mode: Mode, depth: usize) -> Result<Writer, EncodingError> {
-    write_with(it, mode, depth, Undeclared::List)
+    write_with(it, mode, depth, None)
 }
 
 fn write_with<T: Serialize + ?Sized>(
     it: &T,
     mode: Mode,
     depth: usize,
-    undeclared: Undeclared,
+    trial: Option<Box<Trial>>,
 ) -> Result<Writer, EncodingError> {
-    Writer::run(it, mode, depth, undeclared)
+    Writer::run(it, mode, depth, trial)
         .map_err(|error| unencodable(type_name::<T>(), &error, depth))
 }
 

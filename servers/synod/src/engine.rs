@@ -54,7 +54,7 @@ pub(crate) struct Options {
 pub(crate) struct Engine {
     /// The views of the application, until the node takes them.
     pub(crate) views: Vec<queries::View>,
-    app: Box<dyn App>,
+    pub(crate) app: Box<dyn App>,
     options: Options,
     cluster: ClusterId,
     /// The id of this node, once it runs.

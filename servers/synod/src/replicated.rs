@@ -10,7 +10,7 @@ use serde::de::DeserializeOwned;
 use synod_core::{Chunks, LogIndex, StateMachine, StateMachineError};
 
 use crate::api::{Api, Context};
-use crate::encoding::round_trip::{HAS_UNDECLARED, doubt, unordered};
+use crate::encoding::round_trip::{Survey, unordered};
 use crate::encoding::{
     self, EncodingError, decode, decode_state, encode_answer, encode_state, failure, skipping_type,
 };
@@ -164,22 +164,20 @@ impl<S: Replicated> Typed<S> {
         &self,
         warn: impl FnOnce(String) + Send + 'static,
     ) -> Result<Chunks, StateMachineError> {
-        HAS_UNDECLARED.set(false);
-        let ordered = self.0.digest().map_err(unusable)?;
+        let survey = Survey::of(&self.0, S::digest).map_err(unusable)?;
         let chunk = |digest: u64| Bytes::copy_from_slice(&digest.to_le_bytes());
-        if !HAS_UNDECLARED.get() {
-            return Ok(chunk(ordered).into());
+        if let Some(digest) = survey.certain() {
+            return Ok(chunk(digest).into());
         }
 
         let state = encode_state(&self.0).map_err(unusable)?;
         Ok(Chunks::new(std::iter::once_with(move || {
-            let copy = decode_state(&state).map_err(unusable)?;
-            let unordered = unordered(&copy, S::digest).map_err(unusable)?;
-            let Some(warning) = doubt(copy, S::digest).map_err(unusable)? else {
-                return Ok(chunk(ordered));
-            };
-            warn(warning);
-            Ok(chunk(unordered))
+            let copy = || decode_state(&state);
+            let (digest, warning) = survey.settle(copy, S::digest).map_err(unusable)?;
+            if let Some(warning) = warning {
+                warn(warning);
+            }
+            Ok(chunk(digest))
         })))
     }
 }

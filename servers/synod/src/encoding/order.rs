@@ -1,6 +1,7 @@
-//! The collections whose order is known from their type, or declared.
+//! The collections whose order is known from their type, declared, or on trial.
 
 use std::any::type_name;
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap, HashMap, HashSet};
 
 use serde::{Serialize, Serializer};
@@ -9,6 +10,9 @@ use serde::{Serialize, Serializer};
 /// the buffer of serde.
 pub(super) const SET: &str = "_SynodSet";
 pub(super) const LIST: &str = "_SynodList";
+
+/// The most fields that a [`Trial`] notes. A recursive type may have any number.
+pub(super) const MAX_FIELDS: usize = 256;
 
 /// The meaning of the order of a collection.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -44,6 +48,54 @@ impl Kind {
             Some(Self::Arranged)
         } else {
             name.starts_with("&indexmap::").then_some(Self::List)
+        }
+    }
+}
+
+/// The way to the items of a sequence. All items of a collection share their fields.
+pub(super) type Field = Vec<Step>;
+
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Step {
+    Name(Cow<'static, str>),
+    Position(usize),
+    Items,
+}
+
+/// The treatment of the sequences whose order is neither known nor declared, in one encoding.
+#[derive(Clone, Default)]
+pub(super) struct Trial {
+    /// The sorted fields that count as lists, or `None` for all. The others count as sets.
+    lists: Option<Vec<Field>>,
+    /// Whether each of these lists ends with two more copies of its first item.
+    pub(super) extends: bool,
+    /// The way to the current value.
+    pub(super) path: Field,
+    /// The fields in which such a list has more than one item.
+    pub(super) found: BTreeSet<Field>,
+}
+
+impl Trial {
+    pub(super) fn new(lists: Option<&[Field]>, extends: bool) -> Self {
+        Self {
+            lists: lists.map(Vec::from),
+            extends,
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn is_at_list(&self) -> bool {
+        let lists = self.lists.as_ref();
+        lists.is_none_or(|it| it.binary_search(&self.path).is_ok())
+    }
+
+    /// Notes the current field. The fields that remain do not depend on the order of the calls.
+    pub(super) fn note(&mut self) {
+        if !self.found.contains(&self.path) {
+            self.found.insert(self.path.clone());
+        }
+        if self.found.len() > MAX_FIELDS {
+            self.found.pop_last();
         }
     }
 }

@@ -10,65 +10,122 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::contrast::contrast;
-use super::writer::{Mode, Undeclared};
-use super::{EncodingError, MAX_STATE_DEPTH, decode_state, write, write_with};
+use super::order::{Field, MAX_FIELDS, Step, Trial};
+use super::writer::Mode;
+use super::{EncodingError, MAX_STATE_DEPTH, decode_state, printable, write_with};
 
 type Result<T> = std::result::Result<T, EncodingError>;
 
 /// [`digest`](super::digest), or an override of `Replicated::digest` that may call it.
 type Hash<T> = fn(&T) -> Result<u64>;
 
-const ADVICE: &str = "comparisons ignore the order of all undeclared sequences until you mark the \
-    field with `#[serde(serialize_with = \"synod::encoding::set\")]`, or with \
-    `synod::encoding::list` if its order counts, and raise `VERSION`";
+/// The limit of the search for sets. Like [`MAX_FIELDS`], it decides the digests in the log.
+const MAX_TRIPS: usize = 32;
 
-// An argument and a result of `digest`, which an override could not pass on.
+/// The end of a warning about an order that a snapshot does not preserve.
+pub(crate) const REORDERED: &str = "; a snapshot reads back in another order";
+
 thread_local! {
-    pub(super) static UNDECLARED: Cell<Undeclared> = const { Cell::new(Undeclared::List) };
-    pub(crate) static HAS_UNDECLARED: Cell<bool> = const { Cell::new(false) };
+    /// An argument and a result of `digest`, which an override could not pass on.
+    pub(super) static TRIAL: Cell<Option<Box<Trial>>> = const { Cell::new(None) };
+}
+
+impl Trial {
+    fn run<T>(self, value: &T, hash: Hash<T>) -> Result<Survey> {
+        TRIAL.set(Some(self.into()));
+        let outcome = catch_unwind(AssertUnwindSafe(|| hash(value)));
+        let fields = Vec::from_iter(TRIAL.take().unwrap_or_default().found);
+        let digest = outcome.unwrap_or_else(|panic| resume_unwind(panic))?;
+        Ok(Survey { digest, fields })
+    }
+}
+
+/// A digest that holds if some fields are lists.
+pub(crate) struct Survey {
+    digest: u64,
+    fields: Vec<Field>,
+}
+
+impl Survey {
+    pub(crate) fn of<T>(value: &T, hash: Hash<T>) -> Result<Self> {
+        Trial::default().run(value, hash)
+    }
+
+    /// Returns the digest, if it needs no test.
+    pub(crate) fn certain(&self) -> Option<u64> {
+        self.fields.is_empty().then_some(self.digest)
+    }
+
+    /// Returns the digest without the order of each field that fails the test, and a warning if
+    /// one does. `copy` decodes the value, so that only one copy is in memory at a time.
+    pub(crate) fn settle<T: Serialize + DeserializeOwned>(
+        &self,
+        copy: impl Fn() -> Result<T>,
+        hash: Hash<T>,
+    ) -> Result<(u64, Option<String>)> {
+        if self.fields.is_empty() || are_lists(copy()?, hash, None)? {
+            return Ok((self.digest, None));
+        }
+
+        let mut lists = Vec::new();
+        let mut untested = vec![&self.fields[..]];
+        for _ in 0..MAX_TRIPS {
+            let Some(fields) = untested.pop() else { break };
+            if are_lists(copy()?, hash, Some(fields))? {
+                lists.extend_from_slice(fields);
+            } else if fields.len() > 1 {
+                untested.extend(fields.chunks(fields.len().div_ceil(2)).rev());
+            }
+        }
+
+        // An override may leave out the field that has failed.
+        if lists == self.fields && lists.len() < MAX_FIELDS {
+            return Ok((self.digest, None));
+        }
+
+        let copy = copy()?;
+        let mut warning = advice(self.fields.iter().find(|it| !lists.contains(it)));
+        if Self::of(&copy, hash)?.digest != self.digest {
+            warning += REORDERED;
+        }
+        let settled = Trial::new(Some(&lists), false).run(&copy, hash)?;
+        Ok((settled.digest, Some(warning)))
+    }
 }
 
 /// Hashes a value without the order of its undeclared sequences.
 pub(crate) fn unordered<T>(value: &T, hash: Hash<T>) -> Result<u64> {
-    hash_with(value, hash, Undeclared::Set)
+    Ok(Trial::new(Some(&[]), false).run(value, hash)?.digest)
 }
 
-/// Returns a warning unless each undeclared sequence that `hash` covers proves to be a list.
-pub(crate) fn doubt<T: Serialize + DeserializeOwned>(
-    value: T,
-    hash: Hash<T>,
-) -> Result<Option<String>> {
-    HAS_UNDECLARED.set(false);
-    let expected = hash_with(&value, hash, Undeclared::Extended)?;
-    if !HAS_UNDECLARED.get() {
-        return Ok(None);
-    }
-
-    let written = write_with(&value, Mode::Sorted, MAX_STATE_DEPTH, Undeclared::Extended)?.out;
-    // Keep only one copy of a large state in memory.
+/// Returns whether these fields, or all, read back with duplicates.
+fn are_lists<T>(value: T, hash: Hash<T>, fields: Option<&[Field]>) -> Result<bool>
+where
+    T: Serialize + DeserializeOwned,
+{
+    let trial = Trial::new(fields, true);
+    let expected = trial.clone().run(&value, hash)?.digest;
+    let written = write_with(&value, Mode::Plain, MAX_STATE_DEPTH, Some(trial.into()))?.out;
     drop(value);
 
-    let place = match catch_unwind(|| decode_state::<T>(&written)) {
-        Ok(Ok(copy)) if hash(&copy) == Ok(expected) => return Ok(None),
-        Ok(Ok(copy)) => {
-            let read = write(&copy, Mode::Sorted, MAX_STATE_DEPTH)?.out;
-            match contrast("state", &written, &read) {
-                Some([path, ..]) => format!("`{path}`"),
-                None => "a sequence that `digest` covers".into(),
-            }
-        }
-        Ok(Err(error)) => format!("a sequence that refuses further items ({error})"),
-        Err(_) => "a sequence that panics at further items".into(),
-    };
-    Ok(Some(format!(
-        "cannot tell whether {place} is a set; {ADVICE}"
-    )))
+    // The duplicates may break an invariant of `Deserialize`, `Serialize` or `hash`.
+    let read = catch_unwind(|| Trial::new(fields, false).run(&decode_state(&written)?, hash));
+    Ok(matches!(read, Ok(Ok(read)) if read.digest == expected))
 }
 
-fn hash_with<T>(value: &T, hash: Hash<T>, undeclared: Undeclared) -> Result<u64> {
-    UNDECLARED.set(undeclared);
-    let outcome = catch_unwind(AssertUnwindSafe(|| hash(value)));
-    UNDECLARED.set(Undeclared::List);
-    outcome.unwrap_or_else(|panic| resume_unwind(panic))
+fn advice(field: Option<&Field>) -> String {
+    let show = |step: &Step| match step {
+        Step::Name(name) => format!(".{}", printable(name)),
+        Step::Position(position) => format!(".{position}"),
+        Step::Items => "[_]".into(),
+    };
+    let place = match field.and_then(|it| it.split_last()) {
+        Some((_, path)) => format!("`state{}`", String::from_iter(path.iter().map(show))),
+        None => "a sequence in the state".into(),
+    };
+    format!(
+        "cannot tell whether {place} is a set; comparisons ignore its order until you mark the \
+         field with `#[serde(serialize_with = \"synod::encoding::set\")]`, or with \
+         `synod::encoding::list` if its order counts, and raise `VERSION`"
+    )
 }

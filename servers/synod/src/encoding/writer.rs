@@ -13,7 +13,7 @@ use rmp_serde::encode::Error;
 use serde::ser::{self, Serialize, SerializeMap as _, Serializer};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::order::{Kind, LIST, SET};
+use super::order::{Kind, LIST, SET, Step, Trial};
 use super::{FORMAT, MAX_DEPTH, NIL, SOME, VARIANT};
 
 type Result<T = ()> = std::result::Result<T, Error>;
@@ -28,9 +28,8 @@ pub(super) struct Writer {
     somes: usize,
     /// The declaration that holds for the current value.
     declared: Option<Kind>,
-    undeclared: Undeclared,
-    /// Whether the value has an undeclared sequence, except in [`Mode::Plain`].
-    pub(super) has_undeclared: bool,
+    /// Without a trial, each undeclared sequence is a list.
+    pub(super) trial: Option<Box<Trial>>,
     /// The fields that `skip_serializing_if` has omitted, in [`Mode::Audit`].
     pub(super) omitted: BTreeSet<&'static str>,
 }
@@ -46,15 +45,6 @@ pub(super) enum Mode {
     Digest,
 }
 
-/// The treatment of a sequence whose [`Kind`] is neither known nor declared.
-#[derive(Clone, Copy)]
-pub(super) enum Undeclared {
-    List,
-    Set,
-    /// A list that ends with two more copies of its first item, if it has an order.
-    Extended,
-}
-
 /// A sequence or a map that is being written.
 pub(super) struct Group<'a> {
     writer: &'a mut Writer,
@@ -64,6 +54,8 @@ pub(super) struct Group<'a> {
     declared: Option<Kind>,
     /// The levels that an item may have.
     levels: usize,
+    /// The length of the path of a [`Trial`] between the items.
+    steps: usize,
     /// The position of the header, which has the length `announced`.
     header: usize,
     announced: usize,
@@ -80,6 +72,8 @@ const MAP: Markers = [0x80, 0xde, 0xdf];
 /// The treatment of the items of a [`Group`].
 enum Order {
     Kept,
+    /// The order is kept, and the [`Trial`] notes the field.
+    Assumed,
     /// The items are sorted by their bytes. The list has the end of each item.
     Sorted(Vec<usize>),
     /// The hashes of the items are added.
@@ -94,7 +88,7 @@ impl Writer {
         value: &T,
         mode: Mode,
         levels: usize,
-        undeclared: Undeclared,
+        trial: Option<Box<Trial>>,
     ) -> Result<Self> {
         let mut writer = Self {
             out: Vec::with_capacity(64),
@@ -102,18 +96,38 @@ impl Writer {
             levels,
             somes: 0,
             declared: None,
-            undeclared,
-            has_undeclared: false,
+            trial,
             omitted: BTreeSet::new(),
         };
         writer.out.push(FORMAT);
         value.serialize(&mut writer)?;
+        writer.leave(0);
         Ok(writer)
     }
 
     #[inline]
     fn plain(&mut self) -> rmp_serde::Serializer<&mut Vec<u8>> {
         rmp_serde::Serializer::new(&mut self.out)
+    }
+
+    #[inline]
+    fn enter(&mut self, step: impl FnOnce() -> Step) {
+        if let Some(trial) = &mut self.trial {
+            trial.path.push(step());
+        }
+    }
+
+    #[inline]
+    fn leave(&mut self, steps: usize) {
+        if let Some(trial) = &mut self.trial {
+            trial.path.truncate(steps);
+        }
+    }
+
+    fn set_extends(&mut self, extends: bool) {
+        if let Some(trial) = &mut self.trial {
+            trial.extends = extends;
+        }
     }
 
     /// Writes `value`. A digest has the `canonical` form instead, if there is one.
@@ -138,6 +152,7 @@ impl Writer {
             },
             declared: self.declared,
             levels: self.levels,
+            steps: self.trial.as_ref().map_or(0, |it| it.path.len()),
             header,
             announced,
             start: self.out.len(),
@@ -148,29 +163,31 @@ impl Writer {
 
     /// Begins a sequence other than a tuple. `known` is called only if the kind matters.
     fn open_sequence(&mut self, len: usize, known: fn() -> Option<Kind>) -> Result<Group<'_>> {
+        self.enter(|| Step::Items);
         let mut group = self.open(SEQ, len)?;
-        if group.writer.mode == Mode::Plain {
+        if group.writer.mode == Mode::Plain && group.writer.trial.is_none() {
             return Ok(group);
         }
 
         // The declaration of a set ends here, and that of a list also holds for the items.
         let set = group.declared.take_if(|kind| *kind == Kind::Set);
         let kind = set.or_else(known).or(group.declared);
-        group.writer.has_undeclared |= kind.is_none();
-        group.order = match (group.writer.mode, kind, group.writer.undeclared) {
+        group.order = match (group.writer.mode, kind, &group.writer.trial) {
+            (_, None, Some(it)) if it.extends && it.is_at_list() => Order::Extended(Vec::new()),
+            (_, None, Some(it)) if it.is_at_list() => Order::Assumed,
             (Mode::Sorted, Some(Kind::Set), _) => Order::Sorted(vec![0]),
-            (Mode::Digest, Some(Kind::Set | Kind::Arranged), _) | (_, None, Undeclared::Set) => {
+            (Mode::Digest, Some(Kind::Set | Kind::Arranged), _) | (Mode::Digest, None, Some(_)) => {
                 Order::Summed(0)
             }
-            (_, None, Undeclared::Extended) => Order::Extended(Vec::new()),
-            (_, None, Undeclared::List) | (_, Some(_), _) => Order::Kept,
+            _ => Order::Kept,
         };
         Ok(group)
     }
 
     /// Begins a variant with content, which is a map of one entry.
     #[inline]
-    fn variant(&mut self, name: &str) -> Result<&mut Self> {
+    fn variant(&mut self, name: &'static str) -> Result<&mut Self> {
+        self.enter(|| Step::Name(name.into()));
         self.descend()?;
         self.out.push(VARIANT);
         self.serialize_str(name)?;
@@ -195,9 +212,9 @@ impl Group<'_> {
         if self.count == 0 && matches!(self.order, Order::Extended(_)) {
             // The copies are not extended, or each level of lists would triple the size. So they
             // may differ from the first item, and it takes two of them to make a duplicate.
-            self.writer.undeclared = Undeclared::List;
+            self.writer.set_extends(false);
             self.part(value)?;
-            self.writer.undeclared = Undeclared::Extended;
+            self.writer.set_extends(true);
             self.order = Order::Extended(self.writer.out.split_off(self.start));
         }
         self.item(value)
@@ -207,7 +224,27 @@ impl Group<'_> {
         self.writer.levels = self.levels;
         self.writer.somes = 0;
         self.writer.declared = self.declared;
-        value.serialize(&mut *self.writer)
+        let result = value.serialize(&mut *self.writer);
+        self.writer.leave(self.steps);
+        result
+    }
+
+    /// Writes an element of a tuple.
+    #[cfg_attr(not(debug_assertions), inline(always))]
+    fn position<T: Serialize + ?Sized>(&mut self, value: &T) -> Result {
+        self.writer.enter(|| Step::Position(self.count));
+        self.item(value)
+    }
+
+    /// Writes the key of an entry. A struct with `flatten` is a map that announces no length.
+    fn key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result {
+        let start = self.writer.out.len();
+        self.part(key)?;
+        if let (0, Some(trial)) = (self.announced, &mut self.writer.trial) {
+            let name = rmp_serde::from_slice(&self.writer.out[start..]);
+            trial.path.extend(name.map(Step::Name));
+        }
+        Ok(())
     }
 
     /// Writes an element of a sequence, or the value of an entry.
@@ -221,7 +258,7 @@ impl Group<'_> {
                 *sum = sum.wrapping_add(xxh3_64(&self.writer.out[self.start..]));
                 self.writer.out.truncate(self.start);
             }
-            Order::Kept | Order::Extended(_) => {}
+            Order::Kept | Order::Assumed | Order::Extended(_) => {}
         }
         Ok(())
     }
@@ -240,7 +277,20 @@ impl Group<'_> {
                 self.writer.out.extend(first.repeat(2));
                 self.count += 2;
             }
-            Order::Kept | Order::Extended(_) => {}
+            Order::Assumed if self.count > 1 => {
+                self.writer.trial.iter_mut().for_each(|it| it.note())
+            }
+            // No test can tell a short set from a list, so both have the form of a set. Otherwise
+            // a declaration would change the digests in the log.
+            Order::Kept | Order::Assumed | Order::Extended(_)
+                if self.writer.trial.is_some()
+                    && self.writer.mode == Mode::Digest
+                    && self.count < 2 =>
+            {
+                let sum = xxh3_64(&self.writer.out[self.start..]) * self.count as u64;
+                self.writer.out.splice(self.start.., sum.to_le_bytes());
+            }
+            Order::Kept | Order::Assumed | Order::Extended(_) => {}
         }
         if self.count != self.announced {
             let mut header = Vec::new();
@@ -319,9 +369,9 @@ impl<'a> Serializer for &'a mut Writer {
         serialize_tuple(len: usize) -> Group<'a> = self.open(SEQ, len);
         serialize_tuple_struct(_: &str, len: usize) -> Group<'a> = self.open(SEQ, len);
         serialize_struct(_: &str, len: usize) -> Group<'a> = self.open(MAP, len);
-        serialize_tuple_variant(_: &str, _: u32, name: &str, len: usize) -> Group<'a> =
+        serialize_tuple_variant(_: &str, _: u32, name: &'static str, len: usize) -> Group<'a> =
             self.variant(name)?.open(SEQ, len);
-        serialize_struct_variant(_: &str, _: u32, name: &str, len: usize) -> Group<'a> =
+        serialize_struct_variant(_: &str, _: u32, name: &'static str, len: usize) -> Group<'a> =
             self.variant(name)?.open(MAP, len);
     }
 
@@ -374,7 +424,7 @@ impl<'a> Serializer for &'a mut Writer {
         value.serialize(self)
     }
 
-    fn serialize_newtype_variant<T>(self, _: &str, _: u32, name: &str, value: &T) -> Result
+    fn serialize_newtype_variant<T>(self, _: &str, _: u32, name: &'static str, value: &T) -> Result
     where
         T: Serialize + ?Sized,
     {
@@ -414,8 +464,9 @@ macro_rules! group {
             type Error = Error;
 
             $(#[cfg_attr(not(debug_assertions), inline(always))]
-            fn $method<T: Serialize + ?Sized>(&mut self, $($key: &str,)? value: &T) -> Result {
+            fn $method<T: Serialize + ?Sized>(&mut self, $($key: &'static str,)? value: &T) -> Result {
                 $(self.writer.serialize_str($key)?;)?
+                $(self.writer.enter(|| Step::Name($key.into()));)?
                 self.$target(value)
             })*
 
@@ -427,10 +478,10 @@ macro_rules! group {
 }
 
 group! { SerializeSeq: serialize_element() = element; }
-group! { SerializeTuple: serialize_element() = item; }
-group! { SerializeTupleStruct: serialize_field() = item; }
-group! { SerializeTupleVariant: serialize_field() = item; }
-group! { SerializeMap: serialize_key() = part; serialize_value() = item; }
+group! { SerializeTuple: serialize_element() = position; }
+group! { SerializeTupleStruct: serialize_field() = position; }
+group! { SerializeTupleVariant: serialize_field() = position; }
+group! { SerializeMap: serialize_key() = key; serialize_value() = item; }
 group! { SerializeStructVariant: serialize_field(key) = item; }
 group! { SerializeStruct: serialize_field(key) = item; {
     fn skip_field(&mut self, key: &'static str) -> Result {

@@ -57,7 +57,7 @@ const LENGTHS: [usize; 12] = [10, 10, 20, 20, 20, 20, 40, 40, 40, 40, 80, 300];
 ///
 /// With the shortest history found after which two nodes differ, a node panics, or a value cannot
 /// be decoded. Also if a command changes in the log, if servers would refuse all commands, or if
-/// a set in the state needs a [declaration](crate::encoding#lists-and-sets).
+/// the order of an [undeclared set](crate::encoding#lists-and-sets) in the state varies.
 #[track_caller]
 pub fn check<S>(command: impl FnMut(&mut Rng) -> S::Command)
 where

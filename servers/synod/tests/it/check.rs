@@ -104,6 +104,26 @@ fn a_hidden_set_is_named_with_the_line_that_declares_it() {
 }
 
 #[test]
+fn sorting_is_a_fault_only_if_it_changes_the_state() {
+    #[derive(Default, Serialize, Deserialize)]
+    #[serde(from = "Vec<u64>")]
+    struct Scores(Vec<u64>);
+    impl From<Vec<u64>> for Scores {
+        fn from(mut items: Vec<u64>) -> Self {
+            items.sort_unstable();
+            Self(items)
+        }
+    }
+    replicated!(Scores, [u64; 2] => (),
+        fn apply(&mut self, items: [u64; 2]) {
+            self.0 = items.into();
+        }
+    );
+    fails(1, &["another order"], || check::<Scores>(|_| [2, 1]));
+    check::<Scores>(|_| [1, 2]);
+}
+
+#[test]
 fn a_clock_of_whole_seconds_is_found_in_the_state() {
     #[derive(Default, Serialize, Deserialize)]
     struct Visits {

@@ -30,7 +30,7 @@ impl Replicated for Hall {
     fn apply(&mut self, guests: Option<u8>) {
         match guests {
             Some(count) => self.guests = (0..count).collect(),
-            None => self.queue = self.guests.drain().collect(),
+            None => self.queue = self.guests.iter().copied().collect(),
         }
     }
 

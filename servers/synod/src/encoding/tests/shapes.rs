@@ -9,8 +9,8 @@ use synod_core::StateMachine as _;
 use synod_core::machine::Rng;
 
 use super::{Adjacent, Field, Flat, Internal, Untagged};
-use crate::encoding::round_trip::doubt;
-use crate::encoding::{EncodingError, digest, encode};
+use crate::encoding::round_trip::Survey;
+use crate::encoding::{EncodingError, decode, digest, encode};
 use crate::{Replicated, Typed};
 
 macro_rules! types {
@@ -138,8 +138,15 @@ fn of<T: Serialize + DeserializeOwned + Send + 'static>(x: T) -> bytes::Bytes {
     state.comparable(drop).unwrap().collect_bytes().unwrap()
 }
 
+/// Returns the digest and the warning of a node without an override.
+fn settle<T: Serialize + DeserializeOwned>(state: T) -> (u64, Option<String>) {
+    let bytes = encode(&state).unwrap();
+    let survey = Survey::of(&state, digest).unwrap();
+    survey.settle::<T>(|| decode(&bytes), digest).unwrap()
+}
+
 fn warning<T: Serialize + DeserializeOwned>(state: T) -> String {
-    doubt(state, digest).unwrap().unwrap_or_default()
+    settle(state).1.unwrap_or_default()
 }
 
 #[test]
@@ -164,13 +171,12 @@ fn equal_states_agree_and_different_states_do_not() {
             "{shape:?}"
         );
 
-        let expected = of(build(shape, None));
-        assert_eq!(of(build(shape, None)), expected, "{shape:?}");
+        assert_eq!(of(build(shape, None)), of(build(shape, None)), "{shape:?}");
+        let expected = settle(build(shape, None)).0;
+        assert_eq!(settle(build(shape, None)).0, expected, "{shape:?}");
         for depth in 0..=shape.len() {
-            let counts = shape
-                .get(depth)
-                .is_none_or(|it| it.container < LISTS && !hides);
-            let differs = of(build(shape, Some(depth))) != expected;
+            let counts = shape.get(depth).is_none_or(|it| it.container < LISTS);
+            let differs = settle(build(shape, Some(depth))).0 != expected;
             assert_eq!(differs, counts, "depth {depth} of {shape:?}");
         }
     }
@@ -200,17 +206,43 @@ fn a_hidden_set_agrees_with_any_hasher_capacity_and_size() {
 }
 
 #[test]
-fn a_hidden_set_is_named_beside_a_flattened_map() {
-    types! { struct Rest { #[serde(flatten)] rest: HashMap<String, u8> } }
-    let rest = (0..20).map(|it| (it.to_string(), it)).collect();
-    let x = Copied(HashSet::from([1, 2]));
-    let text = warning((Rest { rest }, BTreeMap::from([(7, Field { x })])));
-    assert!(text.contains("`state.1.7.x` is a set"), "{text}");
+fn a_hidden_set_is_named_behind_flatten() {
+    let inner = Field {
+        x: Copied(HashSet::from([1, 2])),
+    };
+    let text = warning((vec![1, 2], vec![Flat { inner }]));
+    assert!(text.contains("`state.1[_].x` is a set"), "{text}");
+}
+
+#[test]
+fn a_declaration_of_what_nodes_have_found_keeps_their_digest() {
+    for len in 0..4 {
+        let list = || Vec::from_iter((0..len).map(|it| vec![it, 9]));
+        let set = || Copied(HashSet::<_>::from_iter(list()));
+        let declared = settle((Set(set()), List(list())));
+        assert_eq!(declared, (settle((set(), list())).0, None));
+    }
+}
+
+#[test]
+fn more_sets_than_the_search_reaches_agree() {
+    types! { struct Rest<T> { #[serde(flatten)] rest: HashMap<String, T> } }
+    let entry = |key: u16| {
+        (
+            key.to_string(),
+            ([vec![1, 2]], Copied(HashSet::from([1, 2]))),
+        )
+    };
+    let state = || Rest {
+        rest: (0..130).map(entry).collect(),
+    };
+    assert_eq!(settle(state()), settle(state()));
 }
 
 #[test]
 fn a_digest_without_sequences_is_not_tested() {
-    assert_eq!(doubt(vec![1, 2], |list| digest(&list.len())), Ok(None));
+    let survey = Survey::of(&vec![1, 2], |list| digest(&list.len()));
+    assert!(survey.unwrap().certain().is_some());
 }
 
 #[test]
@@ -239,8 +271,18 @@ fn a_list_that_refuses_the_round_trip_is_reported_and_can_be_declared() {
             (items.len() < 4).then_some(Self(items)).ok_or("too long")
         }
     }
-    assert!(warning(Short(vec![2, 1])).contains("too long"));
-    assert!(warning(Short(vec![3, 2, 1])).contains("panics"));
+    for short in [vec![2, 1], vec![3, 2, 1]] {
+        let state = |list| {
+            (
+                list,
+                Field {
+                    x: Short(short.clone()),
+                },
+            )
+        };
+        assert!(warning(state(vec![1, 2])).contains("`state.1.x`"));
+        assert_ne!(settle(state(vec![1, 2])).0, settle(state(vec![2, 1])).0);
+    }
     assert_ne!(of(List(Short(vec![2, 1]))), of(List(Short(vec![1, 2]))));
 }
 

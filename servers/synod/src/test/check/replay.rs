@@ -1,17 +1,17 @@
 //! A node that goes through a history on the engine of a real server, and the report of a failure.
 
 use std::cell::RefCell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 use std::panic::{self, AssertUnwindSafe, catch_unwind};
 
 use bytes::Bytes;
-use serde::{Serialize, de::DeserializeOwned};
+use serde::Serialize;
+use serde::de::{Deserialize as _, DeserializeOwned, IgnoredAny};
 use synod_core::session::{SessionCommand, SessionResponse};
-use synod_core::{ClusterId, Decode as _, Encode as _, LogIndex, StateMachine as _};
+use synod_core::{Chunks, ClusterId, Decode as _, Encode as _, LogIndex, StateMachine as _};
 
-use crate::encoding::contrast::contrast;
-use crate::encoding::round_trip::{doubt, unordered};
+use crate::encoding::round_trip::{REORDERED, Survey};
 use crate::encoding::{self, decode, decode_result, decode_state, describe, encode_answer};
 use crate::engine::{Control, Engine, Options, SESSION, stored::thaw};
 use crate::{Replicated, Typed, durable::Result};
@@ -54,6 +54,8 @@ type Outcome = std::result::Result<Seen, String>;
 pub(super) struct Seen {
     output: (u64, String),
     state: (u64, Bytes),
+    /// The warning of a node about an undeclared set.
+    warning: Option<String>,
 }
 
 thread_local! {
@@ -80,10 +82,20 @@ where
         let (.., data) = thaw(engine.snapshot()?)?;
         let copy: S = decode_state(&data.collect_bytes()?)?;
         let state = (copy.digest()?, encode_answer(&copy).unwrap_or_default());
-        if let Some(warning) = doubt(copy, S::digest)? {
-            return Err(format!("a node {warning}").into());
+
+        // A warning alone is no failure: a sorted copy of a set is correct, and so is a full list.
+        let (sender, warnings) = std::sync::mpsc::channel();
+        let warn = move |text| drop(sender.send(format!("a node {text}")));
+        let chunks = engine.app.comparable_bytes(Box::new(warn))?;
+        chunks.map(Chunks::collect_bytes).transpose()?;
+        match warnings.try_recv().ok() {
+            Some(warning) if warning.ends_with(REORDERED) => Err(warning.into()),
+            warning => Ok(Seen {
+                output,
+                state,
+                warning,
+            }),
         }
-        Ok(Seen { output, state })
     };
     let outcome = |(index, step)| quietly(|| take(LogIndex(index), step));
     (1..).zip(steps).map(outcome).collect()
@@ -111,15 +123,15 @@ where
         }
         Step::Query(query) => {
             let bytes = engine.query(query);
-            let answer: S::Answer = decode_result(&bytes)?;
+            let answer = || decode_result::<S::Answer>(&bytes);
             return Ok((digest(answer)?, describe(&bytes)));
         }
         &Step::Upgrade(common @ first) => own(now, Control::Upgrade { common, first }.to_bytes()),
         Step::Wait(ms) => own(now + ms, Bytes::new()),
         Step::Timer => match engine.shared.lock().records.timers().next() {
             Some((due @ ..NEVER_MS, _, command)) => {
-                let timer = (due - START_MS, decode::<S::Command>(command)?);
-                let text = format!("{:?} at {} ms", timer.1, timer.0);
+                let timer = || decode::<S::Command>(command).map(|it| (due, it));
+                let text = format!("{:?} at {} ms", timer()?.1, due - START_MS);
                 output = (digest(timer)?, text);
                 own(due, Control::Timer.to_bytes())
             }
@@ -129,18 +141,18 @@ where
     };
     let response = SessionResponse::decode_all(engine.apply(index, &entry.to_bytes()))?;
     if let SessionResponse::Plain(response) = response {
-        let response: S::Response = decode_result(&response)?;
-        let text = format!("{response:?}");
-        output = (digest(response)?, text);
+        let response = || decode_result::<S::Response>(&response);
+        output = (digest(response)?, format!("{:?}", response()?));
     }
     Ok(output)
 }
 
 /// Hashes an output, whose sets need no declaration.
-fn digest<T: Serialize + DeserializeOwned>(output: T) -> Result<u64> {
-    let ordered = encoding::digest(&output)?;
-    let unordered = unordered(&output, encoding::digest)?;
-    Ok(doubt(output, encoding::digest)?.map_or(ordered, |_| unordered))
+fn digest<T: Serialize + DeserializeOwned>(
+    output: impl Fn() -> std::result::Result<T, encoding::EncodingError>,
+) -> Result<u64> {
+    let survey = Survey::of(&output()?, encoding::digest)?;
+    Ok(survey.settle(output, encoding::digest)?.0)
 }
 
 /// Catches a panic without printing it, because shrinking repeats it hundreds of times.
@@ -201,6 +213,7 @@ impl Failure {
                 ["the result", &one.output.1, &other.output.1].map(String::from)
             }
             (Ok(one), Ok(other)) => {
+                text.extend(one.warning.iter().map(|it| format!("{it}\n")));
                 contrast("state", &one.state.1, &other.state.1).unwrap_or_default()
             }
         };
@@ -219,4 +232,37 @@ impl Failure {
 
 fn digests(outcome: &Outcome) -> Option<(u64, u64)> {
     outcome.as_ref().ok().map(|it| (it.output.0, it.state.0))
+}
+
+/// Returns the path to the first part in which two encoded values differ, and the two parts. The
+/// order of a map is not a difference.
+fn contrast(path: &str, one: &[u8], other: &[u8]) -> Option<[String; 3]> {
+    if let (Some(ones), Some(others)) = (parts(one), parts(other))
+        && ones.keys().eq(others.keys())
+    {
+        let mut unequal = ones.iter().filter(|(key, part)| others[*key] != **part);
+        return unequal.find_map(|(key, it)| contrast(&format!("{path}.{key}"), it, &others[key]));
+    }
+    Some([path.into(), describe(one), describe(other)])
+}
+
+/// Splits an encoded struct, map or list into encoded values by their field, key or position.
+fn parts(value: &[u8]) -> Option<BTreeMap<String, Vec<u8>>> {
+    let (format, value) = value.split_first()?;
+    let (kind, mut rest) = match value {
+        [kind @ 0x80..0xa0, rest @ ..] => (kind, rest),
+        [kind @ (0xdc | 0xde), _, _, rest @ ..] => (kind, rest),
+        [kind @ (0xdd | 0xdf), _, _, _, _, rest @ ..] => (kind, rest),
+        _ => return None,
+    };
+    let mut next = || {
+        let before = rest;
+        IgnoredAny::deserialize(&mut rmp_serde::Deserializer::new(&mut rest)).ok()?;
+        Some([&[*format], &before[..before.len() - rest.len()]].concat())
+    };
+    let entry = |position: usize| match kind {
+        0x80..0x90 | 0xde | 0xdf => Some((describe(&next()?).replace('"', ""), next()?)),
+        _ => Some((position.to_string(), next()?)),
+    };
+    Some((0..).map_while(entry).collect())
 }
