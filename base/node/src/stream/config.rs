@@ -147,6 +147,7 @@ impl fmt::Debug for StreamConfig {
 /// | buffers of a connection | 128 KiB; TLS has buffers of its own | |
 /// | changes of links that wait for the driver | 8 for each peer | |
 /// | a connection in its handshake | 524 bytes for each greeting | |
+/// | an inquiry that is arriving | 16 MiB for each link, and otherwise 64 KiB | |
 /// | connections in their handshake | 64 | [`max_pending_handshakes`](Self::max_pending_handshakes) |
 /// | peers | 1024 | [`max_peers`](Self::max_peers) |
 ///

@@ -89,6 +89,14 @@ pub(crate) async fn answer<M>(
     mut stream: BoxStream,
     asked: Inquiry,
 ) -> Result<(), HandshakeError> {
+    // To bound the memory, long questions need a link, and take turns on it.
+    let link = lock(&shared.table).link(asked.from).cloned();
+    let _turn = match &link {
+        _ if asked.text.len() != FULL => None,
+        Some(link) => Some(link.inquiry.lock().await),
+        None => return Err(HandshakeError::OutOfTurn),
+    };
+
     let question = complete(&mut stream, asked.text).await?;
     let respond = shared.config.on_inquiry.as_ref();
     if let Some(answer) = respond.and_then(|respond| respond(asked.from, question)) {

@@ -141,6 +141,7 @@ impl<M> Shared<M> {
             number,
             since: self.clock.now(),
             successor: Successor::new(self.clock.now()),
+            inquiry: futures::lock::Mutex::default(),
             liveness: Mutex::default(),
             out: Outbound::new(OutboundLimits {
                 group: self.config.group,

@@ -28,6 +28,8 @@ pub(crate) struct LinkState {
     pub(crate) since: Instant,
     pub(crate) out: Outbound,
     pub(crate) successor: Successor,
+    /// Held during a long inquiry of the peer.
+    pub(super) inquiry: futures::lock::Mutex<()>,
     pub(super) liveness: Mutex<Liveness>,
 }
 

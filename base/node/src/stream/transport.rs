@@ -88,8 +88,8 @@ impl<M> StreamTransport<M> {
 
     /// Sends a question to the node at `address`, on a connection of its own, and returns the id of
     /// that node and the answer of its [`on_inquiry`](super::StreamConfigBuilder::on_inquiry). Each has
-    /// at most 16 MiB, or 65,000 bytes with a node of 0.1.1.
-    /// The two nodes need the same cluster id and valid certificates, and no link.
+    /// at most 16 MiB, or 65,000 bytes with a node of 0.1.1. The two nodes need the same cluster id
+    /// and valid certificates, and a link only for a question of more than 65,000 bytes.
     ///
     /// `peer` is the node for the security layer to expect, or [`ANY_NODE`](super::ANY_NODE). The
     /// port of this node stays in use until the future is dropped.

@@ -7,7 +7,7 @@ use synod_core::NodeId;
 use synod_node::stream::{InvalidSetting, LinkEnd, StreamConfig};
 
 use crate::stream_pipe::Hub;
-use crate::stream_support::{ByHand, CLUSTER, Node, config, end_of_link, with_peer};
+use crate::stream_support::{ByHand, CLUSTER, Node, config, end_of_link, pair_of, with_peer};
 
 #[tokio::test(start_paused = true)]
 async fn a_slow_peer_costs_its_queue_and_then_its_link() {
@@ -118,4 +118,26 @@ fn every_rule_that_settings_break_is_named() {
          max_peers (1) must be at least 2; keepalive (0ns) must be at least 1ms; \
          backoff min (2s) must not be longer than backoff max (1s)"
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_long_inquiry_needs_a_link() {
+    let hub = Hub::default();
+    let echo = config(1, &[2]).on_inquiry(|_, question| Some(question));
+    let (_one, peer, ..) = pair_of(&hub, echo, config(2, &[1])).await;
+    let stranger = Node::start(&hub, config(3, &[]));
+
+    for (node, len, is_answered) in [
+        (&stranger, 65_000, true),
+        (&stranger, 65_001, false),
+        (&peer, 65_001, true),
+        (&peer, 200_000, true),
+        (&peer, (16 << 20) + 1, false),
+    ] {
+        let answer = node
+            .transport
+            .inquire(NodeId(1), "host1", vec![0; len].into());
+        let echoed = answer.await.ok().map(|it| it.1.len());
+        assert_eq!(echoed, is_answered.then_some(len));
+    }
 }
