@@ -38,7 +38,7 @@
 //!
 //! - Within `flatten`, `untagged` and `tag` without `content`, serde reads from a buffer. A 128-bit
 //!   integer fails to decode there, and so does a type with another form for humans, such as
-//!   `IpAddr`. The buffer hides unknown fields, so a server removes them from a command;
+//!   `IpAddr`. The buffer hides unknown fields, so a node drops them silently;
 //!   `deny_unknown_fields` refuses them.
 //! - `untagged` reads the first variant that fits, and `other` replaces an unknown variant. Neither
 //!   is an error.
@@ -118,6 +118,10 @@ const MAX_DEPTH: usize = 128;
 
 /// The most levels of a state. See `the_deepest_state_leaves_half_of_the_stack_free`.
 const MAX_STATE_DEPTH: usize = 256;
+
+/// The end of the error for a state with more levels.
+pub(crate) const TOO_DEEP: &str = "snapshots, backups and comparisons fail until a command removes \
+    the nesting, so limit it in `validate` or `apply`";
 
 /// The most characters from [`describe`].
 const DESCRIPTION_CHARS: usize = 300;
@@ -277,10 +281,9 @@ fn write_with<T: Serialize + ?Sized>(
 
 fn unencodable(name: &str, error: &Error, depth: usize) -> EncodingError {
     let rule = match error {
-        Error::DepthLimitExceeded if depth == MAX_STATE_DEPTH => format!(
-            ": it has more than {depth} levels; snapshots, backups and comparisons fail until a \
-             command removes the nesting, so limit it in `validate` or `apply`"
-        ),
+        Error::DepthLimitExceeded if depth == MAX_STATE_DEPTH => {
+            format!(": it has more than {depth} levels; {TOO_DEEP}")
+        }
         Error::DepthLimitExceeded => format!(": it has more than {depth} levels"),
         _ => String::new(),
     };

@@ -66,6 +66,9 @@ pub(crate) struct Engine {
     stored: LogIndex,
     batch: Batch,
     history: History,
+    /// The longest command since the state was last frozen, with its entry.
+    longest: (LogIndex, Bytes),
+    is_too_deep: bool,
 }
 
 /// The state of the transaction.
@@ -107,6 +110,8 @@ impl Engine {
             stored,
             batch: Batch::None,
             history,
+            longest: Default::default(),
+            is_too_deep: false,
         };
         engine.check_version(records.version())?;
         engine.publish(records);
@@ -251,6 +256,9 @@ impl Engine {
             return Ok(failure(
                 "an operator has had it skipped, so it has changed nothing",
             ));
+        }
+        if command.len() > self.longest.1.len() {
+            self.longest = (index, command.clone());
         }
         let mut step = self.step(index);
         let what = || format!("entry {}, command {}", index.0, describe(command));

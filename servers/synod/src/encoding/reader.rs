@@ -22,8 +22,6 @@ pub(super) struct Reader<'de> {
     pub(super) levels: usize,
     /// Whether serde has ignored a value, as it does for an unknown field.
     pub(super) has_ignored: bool,
-    /// Whether the type may have dropped a value unseen: from serde's buffer, or by `other`.
-    pub(super) may_be_lossy: bool,
     /// The variants of the latest enum.
     pub(super) variants: Names,
     /// The fields that `skip_serializing_if` has omitted. Setting them starts the search for
@@ -138,35 +136,18 @@ macro_rules! by_head {
     )*};
 }
 
-/// Defines methods in which the expected type does not matter. `rmp_serde` reads any leaf for a map.
-macro_rules! as_map {
-    ($($method:ident)*) => {$(
-        fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-            self.deserialize_map(visitor)
-        }
-    )*};
-}
-
 impl<'de> Deserializer<'de> for &mut Reader<'de> {
     type Error = Error;
 
     by_head! {
-        deserialize_map() deserialize_bool() deserialize_f32() deserialize_f64()
+        deserialize_any() deserialize_bool() deserialize_f32() deserialize_f64()
         deserialize_i8() deserialize_i16() deserialize_i32() deserialize_i64() deserialize_i128()
         deserialize_u8() deserialize_u16() deserialize_u32() deserialize_u64() deserialize_u128()
         deserialize_seq() deserialize_tuple(len: usize) deserialize_unit_struct(name: &'static str)
         deserialize_tuple_struct(name: &'static str, len: usize)
     }
 
-    as_map! {
-        deserialize_char deserialize_str deserialize_string deserialize_bytes deserialize_byte_buf
-        deserialize_unit deserialize_identifier
-    }
-
-    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        self.may_be_lossy = true;
-        self.deserialize_map(visitor)
-    }
+    serde::forward_to_deserialize_any! { char str string bytes byte_buf unit map identifier }
 
     fn is_human_readable(&self) -> bool {
         false
@@ -198,7 +179,7 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
     where
         V: Visitor<'de>,
     {
-        let value = self.deserialize_map(visitor);
+        let value = self.deserialize_any(visitor);
         if let Some(omitted) = self.omitted
             && self.size < size_of::<V::Value>()
             // A visitor that is not derived may compute fields.
@@ -216,10 +197,7 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
     {
         self.variants = names;
         match self.head()? {
-            Head::Leaf(leaf) => {
-                self.may_be_lossy |= !names.iter().any(|it| it.as_bytes() == &leaf[1..]);
-                Plain::from_read_ref(leaf).deserialize_enum(name, names, visitor)
-            }
+            Head::Leaf(leaf) => Plain::from_read_ref(leaf).deserialize_enum(name, names, visitor),
             Head::Map(1) => self.nested(1, |it| visitor.visit_enum(MapAccessDeserializer::new(it))),
             Head::Some | Head::Seq(_) | Head::Map(_) => Err(Error::custom("expected a variant")),
         }

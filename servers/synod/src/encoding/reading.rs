@@ -9,10 +9,7 @@ use serde::de::DeserializeOwned;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::reader::{Head, Reader};
-use super::{
-    EncodingError, FAILURE, MAX_DEPTH, NIL, decode, encode, failure, open, printable, read,
-    show_leaf,
-};
+use super::{FAILURE, MAX_DEPTH, NIL, decode, encode, failure, open, printable, show_leaf};
 
 /// The hash of the keys that lead to a value, and the last of them. It has no position in a
 /// sequence, because each process has its own order for a `HashSet`.
@@ -25,53 +22,54 @@ pub(crate) fn of<T: Serialize + DeserializeOwned>(command: &[u8]) -> Bytes {
     decode(command).map_or_else(failure, again)
 }
 
-/// Decodes a command. Also returns its reading, if that lacks or replaces a value of the command.
-pub(crate) fn decode_lossy<T: Serialize + DeserializeOwned>(
-    command: &[u8],
-) -> Result<(T, Option<Bytes>), EncodingError> {
-    let mut reader = open::<T>(command, MAX_DEPTH)?;
-    let value = read(&mut reader)?;
-    if reader.has_ignored {
-        decode::<T>(command)?;
-    }
-
-    let reading = reader.may_be_lossy.then(|| encode(&value).ok()).flatten();
-    let is_lossy = |it: &Bytes| {
-        // Counting spares the comparison for a command whose maps only have another order.
-        it != command && counts(it) != counts(command) && difference(command, command, it).is_some()
-    };
-    // A reading can stand for the command only if it is read without a further change.
-    let is_stable = |it: &Bytes| difference(it, it, &of::<T>(it)).is_none();
-    Ok((value, reading.filter(is_lossy).filter(is_stable)))
-}
-
-/// Describes a field in which two readings of a command differ.
+/// Describes how two programs disagree on a command. Each gives its reading of the command, and
+/// its reading of the other's reading.
 ///
-/// A field that only one reading has counts only if the command sets it. Otherwise it is a new
-/// field with its default, as in the replay of an earlier command.
-pub(crate) fn difference(command: &[u8], expected: &[u8], found: &[u8]) -> Option<String> {
-    if expected == found {
-        return None;
-    } else if let [FAILURE, why @ ..] = found {
+/// Unequal readings agree if one program takes both for the same command, and has lost nothing
+/// that matters to the other. That admits an alias, a wider number and a new field at its default.
+pub(crate) fn disagreement(ours: [&[u8]; 2], theirs: [&[u8]; 2]) -> Option<String> {
+    if let [FAILURE, why @ ..] = theirs[0] {
         return Some(printable(&String::from_utf8_lossy(why)));
     }
+    let why = difference(ours[0], theirs[0])?;
 
-    let [command, expected, found] = [command, expected, found].map(fields);
-    expected.keys().chain(found.keys()).find_map(|field| {
-        let pair = [expected.get(field), found.get(field)];
-        let mut sent = command.get(field).into_iter().flatten();
-        if pair[0] == pair[1] || pair.contains(&None) && sent.all(|it| *it == [NIL]) {
-            return None;
-        }
-        // As text, a number is equal in all widths.
-        let [expected, found] = pair.map(|leaves| {
-            let shown = leaves.map(|all| Vec::from_iter(all.iter().map(|it| show_leaf(it))));
-            shown.map_or_else(|| "nothing".into(), |all| all.join(", "))
-        });
-        let name = show_leaf(field.1);
-        (expected != found)
-            .then(|| format!("it reads {name:.50} as {found:.50}, not {expected:.50}"))
-    })
+    let is_same = |[direct, indirect]: [&[u8]; 2]| difference(direct, indirect).is_none();
+    let covers = |one: [&[u8]; 2], other: [&[u8]; 2]| {
+        let [kept, needed] = [one[0], other[0]].map(values);
+        // The name of a variant is a value. Unlike the result of `other`, a new name is unreadable.
+        let is_renamed = other[1].starts_with(&[FAILURE]) && kept.len() >= needed.len();
+        let mut kept = kept.iter();
+        let has_all = needed.iter().all(|value| kept.any(|it| it == value));
+        is_same(one) && (is_same(other) || has_all || is_renamed)
+    };
+    (!covers(ours, theirs) && !covers(theirs, ours)).then_some(why)
+}
+
+/// Describes a field in which two readings differ.
+fn difference(expected: &[u8], found: &[u8]) -> Option<String> {
+    if expected == found {
+        return None;
+    }
+    let [expected, found] = [expected, found].map(fields);
+    let mut all = expected.keys().chain(found.keys());
+    let field = all.find(|it| expected.get(it) != found.get(it))?;
+
+    let [expected, found] = [expected.get(field), found.get(field)].map(|leaves| {
+        let shown = leaves.map(|all| Vec::from_iter(all.iter().take(20).map(|it| show_leaf(it))));
+        shown.map_or_else(|| "nothing".into(), |all| all.join(", "))
+    });
+    let name = show_leaf(field.1);
+    Some(format!(
+        "it reads {name:.50} as {found:.50}, not {expected:.50}"
+    ))
+}
+
+/// Returns the sorted leaves of a reading, without `None`.
+fn values(reading: &[u8]) -> Vec<&[u8]> {
+    let all = fields(reading).into_values().flatten();
+    let mut all = Vec::from_iter(all.filter(|it| *it != [NIL]));
+    all.sort_unstable();
+    all
 }
 
 /// Returns the sorted leaves of each field of a value.
@@ -112,11 +110,4 @@ fn walk<'a>(
         }
     }
     Some(())
-}
-
-/// Returns how often each byte occurs.
-fn counts(bytes: &[u8]) -> [u32; 256] {
-    let mut counts = [0; 256];
-    bytes.iter().for_each(|it| counts[usize::from(*it)] += 1);
-    counts
 }

@@ -23,7 +23,9 @@ pub(super) fn of<S: 'static>() -> u64 {
 }
 
 fn hash_program() -> io::Result<u64> {
-    let mut file = File::open(std::env::current_exe()?)?;
+    // Unlike the path, this link leads to the running program after a deployment has replaced it.
+    let mut file =
+        File::open("/proc/self/exe").or_else(|_| File::open(std::env::current_exe()?))?;
     let mut bytes = vec![0; 4096];
     file.read_exact(&mut bytes)?;
     if !bytes.windows(BUILD_ID.len()).any(|it| it == BUILD_ID) {

@@ -15,7 +15,7 @@ use synod_time::timeout;
 
 use super::{Readiness, build};
 use crate::api::Api;
-use crate::encoding::{failure, may_have_nested_option, reading, variant, variants};
+use crate::encoding::{decode, failure, may_have_nested_option, reading, variant, variants};
 use crate::engine::{Control, Shared};
 use crate::failure::{UPGRADE_MEMBER, UPGRADE_MEMBERS};
 use crate::membership::{Life, Release, View};
@@ -25,8 +25,8 @@ use crate::wire::{ATTEMPT, SLOW_SYNCS};
 /// The time in which a node learns the release of a peer that has just restarted.
 const GOSSIP: Duration = Duration::from_millis(250);
 
-/// Returns the version that a valid command needs, and its reading if that has lost a value.
-type Check = fn(&[u8]) -> Result<(u32, Option<Bytes>), String>;
+/// Returns the version that a valid command needs.
+type Check = fn(&[u8]) -> Result<u32, String>;
 
 /// Returns a stream that yields when a watch must run a query again, or `None` if any entry may
 /// change the answer.
@@ -63,6 +63,7 @@ pub(crate) struct Gate {
 /// The question whether all members read a command alike. It is dropped if too few answer.
 pub(crate) struct Question {
     pub(crate) command: Bytes,
+    pub(crate) reading: Bytes,
     pub(crate) objection: oneshot::Sender<Option<String>>,
 }
 
@@ -71,9 +72,8 @@ impl Rules {
         Self {
             release: Release::new(S::VERSION, variants::<S::Command>(), build::of::<S>()),
             check: Some(|command| {
-                let (command, lossy) =
-                    reading::decode_lossy(command).map_err(|it| it.to_string())?;
-                S::validate(&command).map(|()| (S::since(&command), lossy))
+                let command = decode(command).map_err(|it| it.to_string())?;
+                S::validate(&command).map(|()| S::since(&command))
             }),
             read: Some(reading::of::<S::Command>),
             ..Self::default()
@@ -88,25 +88,25 @@ impl Rules {
 }
 
 impl Gate {
-    /// Returns the answer to a command that must not be proposed. May replace it by its reading.
+    /// Returns the answer to a command that must not be proposed.
     pub(super) async fn check(
         &self,
-        command: &mut Bytes,
+        command: &Bytes,
         readiness: &Readiness,
     ) -> Option<ClientAnswer> {
-        let check = self.rules.check.unwrap_or(|_| Ok((0, None)));
+        let check = self.rules.check.unwrap_or(|_| Ok(0));
         let panicked = |_| Err("the check of the command has panicked".into());
         let sent = &command[..];
-        let (since, lossy) = match catch_unwind(|| check(sent)).unwrap_or_else(panicked) {
-            Ok(checked) => checked,
+        let since = match catch_unwind(|| check(sent)).unwrap_or_else(panicked) {
+            Ok(since) => since,
             Err(why) => return Some(ClientAnswer::Refused(why)),
         };
         if !self.await_time().await {
             return Some(ClientAnswer::NotLeader);
         }
         let is_current = since <= self.engine.version() && self.upgrade().is_none();
-        let builds = lock(&self.life).contacts.other_builds();
-        if is_current && lossy.is_none() && builds.is_empty() {
+        let is_uniform = lock(&self.life).contacts.other_builds().is_empty();
+        if is_current && is_uniform {
             return None;
         }
 
@@ -117,23 +117,19 @@ impl Gate {
             return Some(answer);
         }
 
-        // A later release may know the value that this one drops, and would apply it in a replay.
-        // The value stays while the build of a member is unknown, because that member may need it.
-        let replacement = lossy.filter(|_| builds.values().all(Option::is_some));
-        if !builds.is_empty() && self.rules.read.is_some() {
-            for command in [&*command].into_iter().chain(&replacement).cloned() {
-                let (objection, answer) = oneshot::channel();
-                let question = Question { command, objection };
-                _ = self.questions.unbounded_send(question);
-                match answer.await {
-                    Ok(None) => {}
-                    Ok(Some(why)) => return Some(ClientAnswer::Refused(why)),
-                    Err(_) => return Some(ClientAnswer::NotLeader),
-                }
-            }
+        if is_uniform || self.rules.read.is_none() {
+            return None;
         }
-        *command = replacement?;
-        None
+
+        let (objection, answer) = oneshot::channel();
+        _ = self.questions.unbounded_send(Question {
+            command: command.clone(),
+            reading: self.rules.reading(command),
+            objection,
+        });
+        answer.await.map_or(Some(ClientAnswer::NotLeader), |why| {
+            why.map(ClientAnswer::Refused)
+        })
     }
 
     /// Repeats the check with the latest knowledge, so that a refusal is not due to a restart.

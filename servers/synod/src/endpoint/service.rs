@@ -114,7 +114,7 @@ impl Endpoint {
         let mut response = call.response(ClientAnswer::NotLeader);
         response.answer = match call {
             _ if from.is_some() && self.redirects(&call) => ClientAnswer::NotLeader,
-            Call::Session(mut request) => match (self.objection(&mut request.call).await, term) {
+            Call::Session(request) => match (self.objection(&request.call).await, term) {
                 (Some(answer), _) => answer,
                 (None, _) if matches!(request.call, ClientCall::Read { .. }) => {
                     let call = Call::Session(request.clone());
@@ -152,7 +152,7 @@ impl Endpoint {
 
     /// Returns the answer to a call that must not reach the node. After `NotLeader`, the client asks another node, or this
     /// one again.
-    async fn objection(&self, call: &mut ClientCall) -> Option<ClientAnswer> {
+    async fn objection(&self, call: &ClientCall) -> Option<ClientAnswer> {
         let readiness = &self.operations.readiness;
         match call {
             _ if self.gate.engine.is_isolated() => Some(ClientAnswer::NotLeader),

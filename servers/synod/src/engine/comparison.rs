@@ -15,6 +15,7 @@ use super::control::Transfer;
 use super::shared::{Frozen, News, Part, Shared};
 use super::{Batch, Engine};
 use crate::durable;
+use crate::encoding::{TOO_DEEP, describe};
 use crate::verification::{Divergence, Verification};
 use crate::wire::CHUNK_TIMEOUT;
 
@@ -74,6 +75,7 @@ impl Engine {
             Some(_) => Ok(self.snapshot()?),
             None => self.comparable(),
         });
+        self.report_depth(&chunks);
         let frozen = Frozen {
             chunks,
             took: began.elapsed(),
@@ -82,6 +84,22 @@ impl Engine {
         self.shared
             .change(|state| state.comparisons.frozen = Some(frozen));
         Ok(())
+    }
+
+    /// Warns when the state has become too deep. To be sure of the entry, or to refuse it, a node
+    /// would have to walk the state after each command.
+    fn report_depth(&mut self, frozen: &durable::Result<Chunks>) {
+        let (LogIndex(entry), command) = std::mem::take(&mut self.longest);
+        let why = frozen.as_ref().err().map(ToString::to_string);
+        let why = why.filter(|it| it.contains(TOO_DEEP));
+        let is_known = std::mem::replace(&mut self.is_too_deep, why.is_some());
+        if let Some(why) = why.filter(|_| !is_known && entry > 0) {
+            self.shared.tell(News::Warning(format!(
+                "{why}. The longest recent command is {}; if that is the cause, start all nodes \
+                 with `skip_entry({entry})`",
+                describe(&command)
+            )));
+        }
     }
 
     /// Returns the version, the timers and the state. It leaves out the commands of timers, the

@@ -4,72 +4,130 @@
 //! default. The answer may depend on any value of a command, so it is not cached. All waiting
 //! commands share an inquiry, and one member answers for all of its build.
 
+use std::collections::BTreeMap;
+use std::sync::Mutex;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::StreamExt as _;
 use futures::channel::mpsc::UnboundedReceiver;
-use synod_core::{Decode, Encode as _};
-use synod_node::stream::HandshakeError::Broken;
+use futures::{FutureExt as _, StreamExt as _};
+use synod_core::machine::LinkId;
+use synod_core::{Clock as _, Decode, Encode as _, Instant, NodeId};
+use synod_node::stream::HandshakeError::{self, OutOfTurn, Timeout};
 use synod_time::timeout;
 
 use super::inquiries::Members;
-use crate::encoding::reading::difference;
+use crate::encoding::reading::disagreement;
 use crate::endpoint::{Question, Rules};
 use crate::failure::UPGRADE_MEMBER;
 use crate::runtime::lock;
 use crate::wire::ATTEMPT;
 
-/// The first word of the question. Commands follow, and the answer has their readings.
+/// The first word of the question. Pairs of commands follow, and the answer has their readings.
 const WORD: &[u8] = b"reading 1";
 
 /// The most commands in an inquiry.
 const COMMANDS: usize = 1024;
 
-/// The most bytes in an inquiry with several commands.
+/// The size at which an inquiry takes no further command.
 const BYTES: usize = 1 << 20;
 
-/// The pause before an inquiry. It limits the rate of new connections.
-const PAUSE: Duration = Duration::from_millis(1);
+/// The pause before an inquiry. A closed connection may hold one of 28,000 ports for a minute.
+const PAUSE: Duration = Duration::from_millis(3);
+
+/// The pause between two inquiries to the silent members.
+const RETRY: Duration = Duration::from_millis(250);
+
+/// How long a silent majority holds up commands. If its links last longer, it runs but cannot be
+/// dialled, and waiting would never end.
+const GRACE: Duration = Duration::from_secs(30);
+
+/// The links whose members have not answered, each with the end of its [`GRACE`].
+type Silent = Mutex<BTreeMap<(NodeId, LinkId), Instant>>;
 
 /// Answers the questions of the gate until the node ends.
-pub(super) async fn run(members: Members<'_>, questions: UnboundedReceiver<Question>) {
-    let mut batches = questions.ready_chunks(COMMANDS);
-    while let Some(mut waiting) = batches.next().await {
-        waiting.retain(|it| !it.objection.is_canceled());
-        while let Some(longest) = waiting.iter().map(|it| it.command.len()).max() {
-            let count = (BYTES / longest).clamp(1, waiting.len());
-            ask(members, waiting.drain(..count).collect()).await;
+pub(super) async fn run(members: Members<'_>, mut questions: UnboundedReceiver<Question>) {
+    let silent = Silent::default();
+    let serve = async {
+        while let Some(first) = questions.next().await {
+            let (mut batch, mut bytes, mut next) = (Vec::new(), 0, Some(first));
+            while let Some(question) = next.take() {
+                if !question.objection.is_canceled() {
+                    bytes += question.command.len() + question.reading.len();
+                    batch.push(question);
+                }
+                if bytes < BYTES && batch.len() < COMMANDS {
+                    next = questions.next().now_or_never().flatten();
+                }
+            }
+            ask(members, &silent, batch).await;
+        }
+    };
+    futures::join!(serve, recall(members, &silent));
+}
+
+/// Finds the silent members that answer again, so that no command has to wait for them.
+async fn recall(members: Members<'_>, silent: &Silent) {
+    loop {
+        members.endpoint.runtime.sleep(RETRY).await;
+        let links = lock(silent).clone();
+        for (node, link) in links.into_keys() {
+            let is_gone = members.links.linked().get(&node) != Some(&link);
+            if is_gone || inquire(members, node, &[]).await.is_ok() {
+                lock(silent).remove(&(node, link));
+            }
         }
     }
 }
 
-/// Asks one member of each other build. A member that does not answer in time counts as down.
-async fn ask(Members { endpoint, links }: Members<'_>, batch: Vec<Question>) {
-    let gate = &endpoint.gate;
-    let commands = Vec::from_iter(batch.iter().map(|it| it.command.clone()));
-    let question = Bytes::from([WORD, &commands.to_bytes()].concat());
+/// Returns how a member reads each command, and this node's reading of it.
+async fn inquire(
+    Members { endpoint, links }: Members<'_>,
+    node: NodeId,
+    batch: &[Question],
+) -> Result<Vec<(Bytes, Bytes)>, HandshakeError> {
+    let pairs = batch
+        .iter()
+        .map(|it| (it.command.clone(), it.reading.clone()));
+    let question = [WORD, &Vec::from_iter(pairs).to_bytes()].concat();
+    let address = lock(&endpoint.gate.life).contacts.peers().remove(&node);
+    let address = address.ok_or(OutOfTurn)?;
 
+    endpoint.runtime.sleep(PAUSE).await;
+    let inquiry = links.inquire(node, &address, question.into());
+    let answer = timeout(&endpoint.runtime, ATTEMPT, inquiry).await;
+    match answer.map_err(|_| Timeout(ATTEMPT))?? {
+        (from, answer) if from == node => Ok(Decode::decode_all(answer)?),
+        _ => Err(OutOfTurn),
+    }
+}
+
+/// Asks one member of each other build. A silent member counts as down.
+async fn ask(members: Members<'_>, silent: &Silent, batch: Vec<Question>) {
+    let gate = &members.endpoint.gate;
     let mut answers = Vec::new();
     let mut unheard = lock(&gate.life).contacts.other_builds();
-    let mut peers = lock(&gate.life).contacts.peers();
-    peers.retain(|node, _| links.linked().contains_key(node));
-    for (node, address) in peers {
+    for link @ (node, _) in members.links.linked() {
         let Some(build) = unheard.get(&node).cloned() else {
             continue;
         };
-        gate.runtime.sleep(PAUSE).await;
-        let inquiry = links.inquire(node, &address, question.clone());
-        let readings: Vec<Bytes> = match timeout(&gate.runtime, ATTEMPT, inquiry).await {
-            Ok(Ok((from, answer))) if from == node => {
-                Decode::decode_all(answer).unwrap_or_default()
+        if !lock(silent).contains_key(&link) {
+            match inquire(members, node, &batch).await {
+                Ok(readings) => {
+                    unheard.retain(|other, its| *other != node && (its.is_none() || *its != build));
+                    answers.push((lock(&gate.life).contacts.label(node), readings));
+                }
+                // It has an earlier release, or not even its card can pass the network.
+                Err(_) if build.is_none() => _ = lock(silent).insert(link, gate.runtime.now()),
+                Err(_) => _ = lock(silent).insert(link, gate.runtime.now() + GRACE),
             }
-            // Earlier releases close the connection.
-            Ok(Err(Broken(_))) if build.is_none() => Vec::new(),
-            Ok(_) | Err(_) => continue,
-        };
-        unheard.retain(|other, its| *other != node && (its.is_none() || *its != build));
-        answers.push((lock(&gate.life).contacts.label(node), readings));
+        }
+        if lock(silent)
+            .get(&link)
+            .is_some_and(|end| *end <= gate.runtime.now())
+        {
+            unheard.remove(&node);
+        }
     }
 
     // A minority that is down must not stop the writes, and a command must never stop a majority.
@@ -78,10 +136,16 @@ async fn ask(Members { endpoint, links }: Members<'_>, batch: Vec<Question>) {
         return;
     }
 
-    for (position, Question { command, objection }) in batch.into_iter().enumerate() {
-        let ours = gate.rules.reading(&command);
+    for (
+        position,
+        Question {
+            reading, objection, ..
+        },
+    ) in batch.into_iter().enumerate()
+    {
         _ = objection.send(answers.iter().find_map(|(member, readings)| {
-            let why = difference(&command, &ours, readings.get(position)?)?;
+            let (theirs, of_ours) = readings.get(position).filter(|it| it.0 != reading)?;
+            let why = disagreement([&reading, &gate.rules.reading(theirs)], [theirs, of_ours])?;
             Some(format!(
                 "{member} would read the command differently: {why} (a new field needs \
                  `skip_serializing_if`); {UPGRADE_MEMBER}"
@@ -92,8 +156,9 @@ async fn ask(Members { endpoint, links }: Members<'_>, batch: Vec<Question>) {
 
 /// Answers the inquiry, or returns `None` if it is another one.
 pub(super) fn answer(rules: &Rules, question: &Bytes) -> Option<Bytes> {
-    let commands =
-        Vec::<Bytes>::decode_all(question.slice_ref(question.strip_prefix(WORD)?)).ok()?;
-    let readings = commands.iter().take(COMMANDS).map(|it| rules.reading(it));
-    Some(Vec::from_iter(readings).to_bytes())
+    let mut rest = question.slice_ref(question.strip_prefix(WORD)?);
+    let count = u32::decode(&mut rest).ok()?;
+    let mut read = || Some(rules.reading(&Bytes::decode(&mut rest).ok()?));
+    let pairs = (0..count).take(COMMANDS).map(|_| read().zip(read()));
+    Some(pairs.collect::<Option<Vec<_>>>()?.to_bytes())
 }

@@ -186,7 +186,7 @@ fn an_unknown_field_is_found_in_every_position() {
 
 /// Defines the commands of a release that has forgotten its version.
 macro_rules! release {
-    ($name:ident, $count:ty, $rate:literal, [$($variant:ident)?], [$($field:ident)?]) => {
+    ($name:ident, $count:ty, $rate:literal, $renamed:literal, [$($variant:ident)?], [$($field:ident)?]) => {
         mod $name {
             use super::*;
 
@@ -202,6 +202,7 @@ macro_rules! release {
                 Rate { #[serde(default = "rate")] rate: u8 },
                 Bare { $($field: Option<u8>)? },
                 Filled { $(#[serde(default)] $field: u8)? },
+                Alias { #[serde(rename = $renamed, alias = "former")] sum: u8 },
             }
 
             #[derive(Serialize, Deserialize)]
@@ -213,7 +214,15 @@ macro_rules! release {
 
             #[derive(Serialize, Deserialize)]
             #[serde(tag = "type")]
-            pub(super) enum Tag { Pay(Pay) }
+            pub(super) enum Tag {
+                Pay(Pay),
+                Bare { $($field: Option<u8>)? },
+                Filled { $(#[serde(default)] $field: u8)? },
+                Required { $($field: u8)? },
+                Alias { #[serde(rename = $renamed, alias = "former")] sum: Option<u8> },
+                #[serde(rename = $renamed, alias = "former")]
+                Renamed,
+            }
 
             #[derive(Serialize, Deserialize)]
             #[serde(untagged)]
@@ -235,8 +244,8 @@ macro_rules! release {
         }
     };
 }
-release!(old, u8, 2, [], []);
-release!(new, u128, 3, [Card], [tip]);
+release!(old, u8, 2, "former", [], []);
+release!(new, u128, 3, "later", [Card], [tip]);
 
 /// Returns a payment behind each attribute.
 fn payments(items: u32, tip: Option<u8>) -> [bytes::Bytes; 4] {
@@ -282,6 +291,20 @@ async fn a_rollout_without_a_version_admits_only_commands_that_all_read_alike() 
         without_fields("Filled").unwrap(),
     ];
     admitted.extend(payments(12, None));
+    let tagged = |it| bytes(new::Command::Tag(it));
+    refused.extend([
+        (tagged(new::Tag::Bare { tip: Some(0) }), "tip"),
+        (tagged(new::Tag::Filled { tip: 1 }), "tip"),
+        (tagged(new::Tag::Required { tip: 0 }), "tip"),
+        (tagged(new::Tag::Alias { sum: Some(1) }), "it reads"),
+    ]);
+    admitted.extend([
+        tagged(new::Tag::Bare { tip: None }),
+        tagged(new::Tag::Filled { tip: 0 }),
+        encode(&old::Command::Alias { sum: 1 }).unwrap(),
+        encode(&old::Command::Tag(old::Tag::Alias { sum: Some(1) })).unwrap(),
+        encode(&old::Command::Tag(old::Tag::Renamed)).unwrap(),
+    ]);
 
     let admits = async |client: synod::RawClient| {
         let all = admitted.iter().map(|it| client.submit(it.clone()));
@@ -367,34 +390,46 @@ fn a_hung_member_of_another_build_does_not_stop_the_writes() {
     hung.block_on(synod_testkit::wait::eventually(is_linked));
     assert_says(hung.block_on(submit(Some(50))), "node 3");
     running.block_on(submit(None)).unwrap();
+
+    // Later commands do not wait for it, so they end before its link does.
+    for _ in 0..12 {
+        running.block_on(submit(None)).unwrap();
+    }
+    assert!(running.block_on(is_linked()));
+
+    let is_asked = async || submit(Some(50)).await.is_err();
+    hung.block_on(synod_testkit::wait::eventually(is_asked));
 }
 
 #[tokio::test]
-async fn a_later_release_does_not_replay_a_value_that_was_dropped() {
+async fn a_command_keeps_its_bytes_for_a_rollback() {
     let cluster = MemoryCluster::new(1);
-    let server = old::start(&cluster, 1).await;
-    let card = encode(&new::Command::Other(new::Other::Card)).unwrap();
-    for command in payments(1, Some(50)).into_iter().skip(1).chain([card]) {
-        server.raw_client().submit(command).await.unwrap();
-    }
-    server.shutdown().await.unwrap();
-
-    let server = new::start(&cluster, 1).await;
-    let mut backup = server
-        .node()
-        .backup(synod::ReadLevel::Linearizable)
+    let node = cluster.node(1).verify_every(None);
+    let server = node
+        .start(History::<new::Command>(Vec::new()))
         .await
         .unwrap();
-    let mut state = Vec::new();
-    std::io::copy(&mut backup, &mut state).unwrap();
-    let count = |name| String::from_utf8_lossy(&state).matches(name).count();
-    assert_eq!(["items", "tip", "Card"].map(count), [3, 0, 0]);
+    let command = encode(&old::Command::Tag(old::Tag::Renamed)).unwrap();
+    server.raw_client().submit(command).await.unwrap();
+    server.shutdown().await.unwrap();
+
+    let server = old::start(&cluster, 1).await;
+    assert_eq!(server.client().query(&()).await, Ok(1));
 }
 
 #[tokio::test]
-async fn a_deep_command_is_refused_and_a_deep_state_is_reported_until_it_shrinks() {
+async fn a_deep_command_is_refused_and_a_deep_state_is_reported_with_its_cure() {
     #[derive(Default, Serialize, Deserialize)]
     struct Tree(Vec<Self>);
+
+    // The derived drop would overflow the stack.
+    impl Drop for Tree {
+        fn drop(&mut self) {
+            while let Some(mut child) = self.0.pop() {
+                self.0.append(&mut child.0);
+            }
+        }
+    }
 
     impl Replicated for Tree {
         /// A tree, and the levels to put around it.
@@ -419,17 +454,20 @@ async fn a_deep_command_is_refused_and_a_deep_state_is_reported_until_it_shrinks
     let deep = [&b"\x01\x92"[..], &b"\x91".repeat(50_000), b"\x90\0"].concat();
     assert_says(server.raw_client().submit(deep.into()).await, "depth limit");
 
-    server
-        .client()
-        .submit((Tree::default(), 300))
-        .await
-        .unwrap();
-    assert_says(server.node().snapshot().await, "depth limit");
-    log.says(&["a snapshot has failed", "depth limit"]).await;
-    server
-        .client()
-        .submit((Tree::default(), 200))
-        .await
-        .unwrap();
-    server.node().snapshot().await.unwrap();
+    let client = server.client();
+    client.submit((Tree::default(), 50_000)).await.unwrap();
+    let entry = client.token().0.0;
+    log.says(&["depth limit", "50000", &format!("`skip_entry({entry})`")])
+        .await;
+    server.shutdown().await.unwrap();
+
+    for (node, is_cured) in [
+        (cluster.node(1), false),
+        (cluster.node(1).skip_entry(entry), true),
+    ] {
+        let server = node.start(Tree::default()).await.unwrap();
+        server.ready(PATIENCE).await.unwrap();
+        assert_eq!(server.node().snapshot().await.is_ok(), is_cured);
+        server.shutdown().await.unwrap();
+    }
 }
