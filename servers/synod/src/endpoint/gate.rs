@@ -99,7 +99,7 @@ impl Gate {
         let sent = &command[..];
         let since = match catch_unwind(|| check(sent)).unwrap_or_else(panicked) {
             Ok(since) => since,
-            Err(why) => return Some(ClientAnswer::Refused(why)),
+            Err(why) => return Some(ClientAnswer::Refused(self.with_advice(why, command))),
         };
         if !self.await_time().await {
             return Some(ClientAnswer::NotLeader);
@@ -130,6 +130,15 @@ impl Gate {
         answer.await.map_or(Some(ClientAnswer::NotLeader), |why| {
             why.map(ClientAnswer::Refused)
         })
+    }
+
+    /// During a rollout, an unreadable command gets the same kind of error from all servers.
+    fn with_advice(&self, why: String, command: &[u8]) -> String {
+        let builds = lock(&self.life).contacts.other_builds();
+        if builds.values().any(Option::is_some) && self.rules.reading(command) == failure(&why) {
+            return format!("{why}; if this server has the earlier release, {UPGRADE_MEMBER}");
+        }
+        why
     }
 
     /// Repeats the check with the latest knowledge, so that a refusal is not due to a restart.

@@ -147,8 +147,9 @@ async fn ask(members: Members<'_>, silent: &Silent, batch: Vec<Question>) {
             let (theirs, of_ours) = readings.get(position).filter(|it| it.0 != reading)?;
             let why = disagreement([&reading, &gate.rules.reading(theirs)], [theirs, of_ours])?;
             Some(format!(
-                "{member} would read the command differently: {why} (a new field needs \
-                 `skip_serializing_if`); {UPGRADE_MEMBER}"
+                "{member} would read the command differently: {why}; an addition needs `VERSION`, \
+                 `since`, and no bytes while it is unused; if a member has the earlier release, \
+                 {UPGRADE_MEMBER}"
             ))
         }));
     }

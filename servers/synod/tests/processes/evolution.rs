@@ -322,7 +322,7 @@ async fn a_rollout_without_a_version_admits_only_commands_that_all_read_alike() 
         admits(one.raw_client())
     );
     futures::join!(
-        refuses(old[2].raw_client(), "refused"),
+        refuses(old[2].raw_client(), "earlier release, upgrade"),
         admits(old[2].raw_client())
     );
 
