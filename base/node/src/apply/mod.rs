@@ -53,10 +53,11 @@ impl Applier {
     /// Starts the state machine.
     pub(crate) fn start(on: ApplyOn, name: &str, mut worker: Worker) -> Result<Self, NodeError> {
         let results = Arc::new(Results::default());
-        for mut view in worker.unstarted_views.drain(..) {
+        for view in worker.unstarted_views.drain(..) {
             let results = Arc::clone(&results);
-            let answer = move |query: Query| results.push(query.answer(&mut view));
-            let started = worker.views.get_or_insert_with(Views::new).spawn(answer);
+            let report = move |done| results.push(done);
+            let views = worker.views.get_or_insert_with(Views::new);
+            let started = views.spawn(view, |query, view| query.answer(view), report);
             started.map_err(|error| NodeError::Thread(format!("a view: {error}")))?;
         }
 

@@ -6,40 +6,50 @@ use std::{io, thread};
 
 use crate::sync::lock;
 
-/// A thread for each view, and their common queue. Dropping it waits for the running queries, so
-/// that no view keeps a file of the state machine open.
-pub(super) struct Views<Q> {
+/// A thread for each view, and their common queue.
+pub(super) struct Views<Q, V> {
     pub(super) queue: mpsc::Sender<Q>,
     waiting: Arc<Mutex<mpsc::Receiver<Q>>>,
-    threads: Vec<thread::JoinHandle<()>>,
+    /// Each view is locked while it runs a query.
+    all: Vec<Arc<Mutex<Option<V>>>>,
 }
 
-impl<Q: Send + 'static> Views<Q> {
+impl<Q: Send + 'static, V: Send + 'static> Views<Q, V> {
     pub(super) fn new() -> Self {
         let (queue, waiting) = mpsc::channel();
         Self {
             queue,
             waiting: Arc::new(Mutex::new(waiting)),
-            threads: Vec::new(),
+            all: Vec::new(),
         }
     }
 
-    /// Starts a thread that passes one query after another to `answer`.
-    pub(super) fn spawn(&mut self, answer: impl FnMut(Q) + Send + 'static) -> io::Result<()> {
+    /// Starts a thread that answers one query after another with `view`.
+    pub(super) fn spawn<A: 'static>(
+        &mut self,
+        view: V,
+        answer: fn(Q, &mut V) -> A,
+        report: impl Fn(A) + Send + 'static,
+    ) -> io::Result<()> {
+        let view = Arc::new(Mutex::new(Some(view)));
+        self.all.push(Arc::clone(&view));
+
         let waiting = Arc::clone(&self.waiting);
         let queries = core::iter::from_fn(move || lock(&waiting).recv().ok());
+        let answers = queries.map_while(move |query| Some(answer(query, lock(&view).as_mut()?)));
         let thread = thread::Builder::new().name("synod-view".into());
-        let thread = thread.spawn(|| queries.for_each(answer))?;
-        self.threads.push(thread);
-        Ok(())
+        thread.spawn(|| answers.for_each(report)).map(drop)
     }
 }
 
-impl<Q> Drop for Views<Q> {
+/// Closes the idle views. A busy one closes after its query, which may never end.
+impl<Q, V> Drop for Views<Q, V> {
     fn drop(&mut self) {
         // Close the queue first, because an idle thread holds the lock.
         self.queue = mpsc::channel().0;
         lock(&self.waiting).try_iter().for_each(drop);
-        self.threads.drain(..).for_each(|it| drop(it.join()));
+        for mut idle in self.all.iter().filter_map(|view| view.try_lock().ok()) {
+            *idle = None;
+        }
     }
 }

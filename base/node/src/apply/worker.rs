@@ -77,7 +77,7 @@ pub(crate) struct AppliedEntries {
 pub(crate) struct Worker {
     pub(crate) unstarted_views: Vec<View>,
     /// Dropped before the machine, because the last connection to a database cleans up its files.
-    pub(super) views: Option<Views<Query>>,
+    pub(super) views: Option<Views<Query, View>>,
     machine: Box<dyn StateMachine + Send>,
     applied: LogIndex,
     /// Whether a restore was interrupted, so that there is no state until the next one.

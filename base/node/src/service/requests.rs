@@ -29,7 +29,7 @@ pub(super) struct Requests {
     read_indexes: QueueMap<Ticket, Promise<Result<LogIndex, ReadError>>>,
     groups: ProposalGroups,
     /// The number of queries that the state machine has not answered.
-    queries: usize,
+    pub(super) queries: usize,
     accepted_commands: u64,
     accepted_reads: u64,
     rejections: u64,
@@ -219,9 +219,9 @@ impl Requests {
         }
     }
 
-    /// Returns whether all requests have been answered.
-    pub(super) fn is_empty(&self) -> bool {
-        self.proposals.is_empty() && self.reads.is_empty() && self.queries == 0
+    /// Returns whether no request needs the log any more. Queries may still run.
+    pub(super) fn are_decided(&self) -> bool {
+        self.proposals.is_empty() && self.reads.is_empty()
     }
 
     /// Copies the numbers of accepted, rejected and failed requests to `metrics`.

@@ -25,13 +25,15 @@ pub(super) enum Shutdown {
         until: Instant,
         end: Instant,
     },
+    /// The node waits for queries, at most until this time. A long one must not prevent the hand-over.
+    Answering(Instant),
     /// The state machine finishes its jobs, at most until this time.
     Finishing(Instant),
     Finished,
 }
 
 impl Shutdown {
-    /// Continues a shutdown: all requests are answered, a leader hands over, and the state machine
+    /// Continues a shutdown: the log decides all requests, a leader hands over, and the state machine
     /// finishes. The requests come first, because a change of the leader could leave them unknown.
     pub(super) fn poll(
         &mut self,
@@ -42,20 +44,25 @@ impl Shutdown {
     ) -> Flow {
         match *self {
             Self::Draining(end) if now >= end => self.become_finishing(end, applier),
-            Self::Draining(end) if requests.is_empty() => match log.successor() {
+            Self::Draining(end) if requests.are_decided() => match log.successor() {
                 Some(to) if log.transfer(now, to).is_ok() => self.become_handing_over(to, now, end),
-                Some(_) | None => self.become_finishing(end, applier),
+                Some(_) | None => self.become_answering(end),
             },
             Self::HandingOver { to, until, end }
                 if now >= until || has_transfer_ended(&log.status(), to) =>
             {
+                self.become_answering(end)
+            }
+            Self::Answering(end) if now >= end || requests.queries == 0 => {
                 self.become_finishing(end, applier)
             }
             Self::Finishing(end) if now >= end => Flow::Done,
             Self::Finished => Flow::Done,
-            Self::No | Self::Draining(_) | Self::HandingOver { .. } | Self::Finishing(_) => {
-                Flow::Idle
-            }
+            Self::No
+            | Self::Draining(_)
+            | Self::HandingOver { .. }
+            | Self::Answering(_)
+            | Self::Finishing(_) => Flow::Idle,
         }
     }
 
@@ -63,6 +70,11 @@ impl Shutdown {
         // The other half of the remaining grace is for the state machine.
         let until = now + HAND_OVER.min(end.since(now) / 2);
         *self = Self::HandingOver { to, until, end };
+        Flow::Busy
+    }
+
+    const fn become_answering(&mut self, end: Instant) -> Flow {
+        *self = Self::Answering(end);
         Flow::Busy
     }
 
@@ -78,9 +90,10 @@ impl Shutdown {
     /// Returns the time at which the shutdown stops waiting.
     pub(super) const fn deadline(self) -> Option<Instant> {
         match self {
-            Self::Draining(until) | Self::HandingOver { until, .. } | Self::Finishing(until) => {
-                Some(until)
-            }
+            Self::Draining(until)
+            | Self::HandingOver { until, .. }
+            | Self::Answering(until)
+            | Self::Finishing(until) => Some(until),
             Self::No | Self::Finished => None,
         }
     }
