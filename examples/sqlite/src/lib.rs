@@ -124,7 +124,8 @@ impl Durable for Database {
     }
 
     fn query(&self, item: &String) -> Result<Option<i64>> {
-        let mut select = self.0.prepare("SELECT count FROM items WHERE name = ?")?;
+        let sql = "SELECT count FROM items WHERE name = ?";
+        let mut select = self.0.prepare_cached(sql)?;
         Ok(select.query_row([item], |row| row.get(0)).optional()?)
     }
 

@@ -9,6 +9,7 @@ mod listener;
 mod operations;
 mod reachability;
 mod readiness;
+mod reads;
 mod service;
 
 pub(crate) use gate::{Gate, Question, Rules};

@@ -208,7 +208,7 @@ impl RawClient {
             let at = replica.load(Relaxed) % nodes.len();
             let alive = Arc::default();
             let call = Call::Recent(asked);
-            let mut call = route.call(sessions.epoch, nodes[at], call, Arc::downgrade(&alive));
+            let mut call = route.call(sessions.epoch, nodes[at], call, Some(Arc::clone(&alive)));
             let attempt = Backoff::new(ATTEMPT, Duration::MAX).ceiling(timeouts);
             let within = attempt.saturating_add(wait).min(until.since(runtime.now()));
             let mut response = timeout(runtime, within, &mut call).await.ok();

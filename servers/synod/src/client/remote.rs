@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::io;
-use std::sync::{Arc, Mutex, OnceLock, Weak};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::task::Poll;
 
 use futures::channel::{mpsc, oneshot};
@@ -22,7 +22,7 @@ use crate::wire::{Call, KeepAlive, Request, Response, Watchdog};
 type Reply = oneshot::Sender<Result<ClientResponse, AskError>>;
 
 /// A call, with the receivers of its response and of its keep-alives.
-type Queued = (Call, Reply, Weak<KeepAlive>);
+type Queued = (Call, Reply, Option<Arc<KeepAlive>>);
 
 /// The calls that wait for a connection. The sessions limit their number, and the watchdog their age.
 type Queue = mpsc::UnboundedReceiver<Queued>;
@@ -58,7 +58,7 @@ impl Remote {
         epoch: u64,
         to: NodeId,
         call: Call,
-        alive: Weak<KeepAlive>,
+        alive: Option<Arc<KeepAlive>>,
     ) -> impl Future<Output = Result<ClientResponse, AskError>> {
         let (reply, response) = oneshot::channel();
         // A single retry is usual, for example after a witness was asked.
@@ -150,8 +150,8 @@ async fn exchange(
 ) -> io::Result<()> {
     let framed = &mut connection.framed;
     // Sessions share the connection, so each call gets a number of the connection.
-    let mut sent: QueueMap<RequestId, (RequestId, Reply)> = QueueMap::default();
-    let mut reads: BTreeMap<RequestId, Weak<KeepAlive>> = BTreeMap::new();
+    let mut sent: QueueMap<RequestId, (RequestId, Reply, Option<Arc<KeepAlive>>)> =
+        QueueMap::default();
     let mut last = RequestId(0);
     let mut watchdog = Watchdog::new(&dialler.runtime);
     poll_fn(|cx| {
@@ -160,16 +160,20 @@ async fn exchange(
             let Response::Call(response) = response else {
                 return Poll::Ready(Err(io::Error::other(format!("it answers {response:?}"))));
             };
-            let running = reads.get(&KeepAlive::id(response.id));
-            if let Some(alive) = running.and_then(Weak::upgrade) {
-                alive.renew(dialler.runtime.now());
-                dialler.keep_alive.renew(dialler.runtime.now());
-            }
-            reads.remove(&response.id);
             leader = response.leader;
-            if let Some((id, reply)) = sent.remove(&response.id) {
+            if let Some((id, reply, alive)) = sent.remove(&response.id) {
+                // End the attempt first, or it could hold back the retry.
+                drop(alive);
                 // The caller may have given up this attempt.
                 reply.send(Ok(ClientResponse { id, ..response })).ok();
+            } else if let Some(running) = sent.remove(&KeepAlive::id(response.id)) {
+                if let (_, reply, Some(alive)) = &running
+                    && !reply.is_canceled()
+                {
+                    alive.renew(dialler.runtime.now());
+                    dialler.keep_alive.renew(dialler.runtime.now());
+                }
+                sent.insert(KeepAlive::id(response.id), running);
             }
         }
         leader.into_iter().for_each(|it| dialler.heard_of(it));
@@ -179,7 +183,7 @@ async fn exchange(
             let Some((mut call, reply, alive)) = next else {
                 if sent
                     .values_mut()
-                    .all(|(_, reply)| reply.poll_canceled(cx).is_ready())
+                    .all(|(_, reply, _)| reply.poll_canceled(cx).is_ready())
                 {
                     return Poll::Ready(Ok(()));
                 }
@@ -187,8 +191,7 @@ async fn exchange(
             };
             if !reply.is_canceled() {
                 last.0 += 1;
-                reads.extend(call.query().map(|_| (last, alive)));
-                sent.insert(last, (std::mem::replace(call.id_mut(), last), reply));
+                sent.insert(last, (std::mem::replace(call.id_mut(), last), reply, alive));
                 framed.push(&Request::Call(call));
             }
         }

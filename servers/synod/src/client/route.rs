@@ -15,6 +15,9 @@ use crate::error::RequestError;
 use crate::runtime::{Runtime, lock};
 use crate::wire::{Call, KeepAlive, STILL_RUNNING};
 
+/// Ended reads leave the list of a session each time it has grown to a multiple of this length.
+const SWEEP_AT: usize = 512;
+
 type Asking<'a> = BoxFuture<'a, Result<ClientResponse, AskError>>;
 
 /// The servers that a client asks.
@@ -32,10 +35,14 @@ impl Route {
         epoch: u64,
         to: NodeId,
         call: Call,
-        alive: Weak<KeepAlive>,
+        alive: Option<Arc<KeepAlive>>,
     ) -> Asking<'_> {
         match self {
-            Self::Local(endpoint, term) => endpoint.call(call, *term, None).map(Ok).boxed(),
+            Self::Local(endpoint, term) => endpoint
+                .call(call, *term)
+                .inspect(|_| drop(alive))
+                .map(Ok)
+                .boxed(),
             Self::Remote(remote) if to == ANY_NODE => Box::pin(async move {
                 remote.dialler.start().await;
                 remote.call(epoch, to, call, alive).await
@@ -44,10 +51,12 @@ impl Route {
         }
     }
 
-    /// Returns whether a read without a response is worth waiting for. The server in this process
-    /// answers each call, and a retry could reach no other.
+    /// Returns whether a read without a response is worth waiting for. Otherwise it may be lost.
     pub(super) fn is_alive(&self, read: &KeepAlive) -> bool {
-        matches!(self, Self::Local(..)) || read.holds(self.runtime().now())
+        match self {
+            Self::Local(endpoint, _) => lock(&endpoint.gate.engine.queries).explains_delay(),
+            Self::Remote(_) => read.holds(self.runtime().now()),
+        }
     }
 
     /// Refuses a new request if the only server has ended. A command that was sent earlier may have had an effect.
@@ -116,7 +125,7 @@ pub(super) struct SessionRoute {
     pub(super) epoch: u64,
     /// The version of the routes that the session knows.
     pub(super) version: AtomicU64,
-    /// The attempts at reads. Each ends with its future.
+    /// The attempts at reads. Each ends with its response.
     pub(super) reads: Mutex<Vec<(RequestId, Weak<KeepAlive>)>>,
 }
 
@@ -126,25 +135,27 @@ impl ClientTransport for SessionRoute {
     where
         'a: 'f,
     {
-        let id = request.id;
+        let (id, is_retry) = (request.id, request.attempt > 1);
         let call = Call::Session(request);
         if call.query().is_none() {
-            return self.route.call(self.epoch, to, call, Weak::new());
+            return self.route.call(self.epoch, to, call, None);
         }
 
         let mut reads = lock(&self.reads);
-        reads.retain(|(_, alive)| alive.strong_count() > 0);
+        if reads.len().is_multiple_of(SWEEP_AT) {
+            reads.retain(|(_, alive)| alive.strong_count() > 0);
+        }
         let mut earlier = reads.iter().filter(|(of, _)| *of == id);
-        if earlier.any(|(_, alive)| alive.upgrade().is_some_and(|it| self.route.is_alive(&it))) {
+        if is_retry
+            && earlier.any(|(_, alive)| alive.upgrade().is_some_and(|it| self.route.is_alive(&it)))
+        {
             // The session pauses, and still accepts the answer to the earlier attempt.
             return ready(Ok(call.response(ClientAnswer::Busy))).boxed();
         }
 
         let alive = Arc::default();
-        let weak = Arc::downgrade(&alive);
-        reads.push((id, Weak::clone(&weak)));
-        let asking = self.route.call(self.epoch, to, call, weak);
-        asking.inspect(|_| drop(alive)).boxed()
+        reads.push((id, Arc::downgrade(&alive)));
+        self.route.call(self.epoch, to, call, Some(alive))
     }
 
     fn changed_nodes(&self) -> Option<Vec<NodeId>> {

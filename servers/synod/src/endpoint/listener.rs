@@ -4,20 +4,22 @@ use std::future::poll_fn;
 use std::io;
 use std::sync::Arc;
 use std::task::Poll;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use futures::channel::mpsc;
 use futures::future::FusedFuture as _;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
 use synod_core::Clock as _;
+use synod_core::client::ClientAnswer;
 use synod_monitor::Task;
 use synod_node::stream::{BoxStream, Network};
 
 use super::Endpoint;
 use super::budget::{Account, Budgets};
 use super::connections::{Activity, Connections, limit};
+use super::reads::{Reads, redirects};
 use crate::rights::Access;
+use crate::runtime::lock;
 use crate::wire::{Framed, Operation, Request, Response, Watchdog};
 
 /// The most requests under way on a connection, beyond which it is not read.
@@ -85,7 +87,7 @@ async fn serve(stream: BoxStream, port: &Port, activity: &Activity) -> io::Resul
     let grant = access.grant(&*secured.identity);
     let node = endpoint.node.node();
     let mut framed = Framed::new(secured.stream);
-    let (keep_alive, mut keep_alives) = mpsc::unbounded();
+    let mut reads = Reads::new(endpoint);
     let mut under_way = FuturesUnordered::new();
     let mut watchdog = Watchdog::new(&endpoint.runtime);
     let mut account = Account::new(budgets, &endpoint.runtime);
@@ -93,6 +95,8 @@ async fn serve(stream: BoxStream, port: &Port, activity: &Activity) -> io::Resul
     let max_age = access.security.max_connection_age();
     let mut aging = max_age.map(|age| endpoint.runtime.sleep(age - age / 16).boxed().fuse());
     let backup = poll_fn(|cx| {
+        let now = Instant::now();
+        let is_saturated = lock(&endpoint.gate.engine.queries).is_saturated();
         let mut room = if framed.has_room() {
             BATCH.min(UNDER_WAY - under_way.len())
         } else {
@@ -102,7 +106,13 @@ async fn serve(stream: BoxStream, port: &Port, activity: &Activity) -> io::Resul
             && let Poll::Ready((request, ticket)) = account.poll_request(cx, &mut framed)?
         {
             room -= 1;
-            if let Some(refusal) = grant.refusal(&request, node) {
+            let redirect = || match &request {
+                Request::Call(call) if is_saturated && redirects(endpoint, call) => {
+                    Some(Response::Call(call.response(ClientAnswer::NotLeader)))
+                }
+                _ => None,
+            };
+            if let Some(refusal) = grant.refusal(&request, node).or_else(redirect) {
                 framed.push(&refusal);
                 account.release(cx, ticket);
                 continue;
@@ -112,20 +122,21 @@ async fn serve(stream: BoxStream, port: &Port, activity: &Activity) -> io::Resul
             {
                 return Poll::Ready(io::Result::Ok(level));
             }
-            let answer = endpoint.answer(request, Some(&keep_alive));
-            under_way.push(answer.map(|it| (it, ticket)));
+            let (read, answer) = reads.answer(request, now);
+            under_way.push(answer.map(move |it| (it, ticket, read)));
         }
         while framed.has_room()
-            && let Poll::Ready(Some((response, ticket))) = under_way.poll_next_unpin(cx)
+            && let Poll::Ready(Some((response, ticket, read))) = under_way.poll_next_unpin(cx)
         {
+            reads.end(read);
             framed.push(&ticket.shed(response, || account.is_output_exhausted()));
             account.release(cx, ticket);
         }
-        while let Poll::Ready(Some(sign)) = keep_alives.poll_next_unpin(cx) {
+        reads.attend(cx, |sign| {
             if framed.has_room() {
-                framed.push(&Response::Call(sign));
+                framed.push(&sign);
             }
-        }
+        });
         let has_more = !framed.has_room() || room == 0 && under_way.len() < UNDER_WAY;
         let is_blocked = framed.poll_flush(cx)?.is_pending();
         // A client that reads no responses would keep their memory.
@@ -133,7 +144,8 @@ async fn serve(stream: BoxStream, port: &Port, activity: &Activity) -> io::Resul
         if account.check(cx, &framed)? && !framed.has_room() {
             // Answers that are not fetched count against `max_response_bytes` of the node, which
             // would refuse the long answers of all other clients.
-            while let Poll::Ready(Some((response, ticket))) = under_way.poll_next_unpin(cx) {
+            while let Poll::Ready(Some((response, ticket, read))) = under_way.poll_next_unpin(cx) {
+                reads.end(read);
                 framed.push(&ticket.shed(response, || true));
                 account.release(cx, ticket);
             }

@@ -1,13 +1,10 @@
 //! Answers the requests of clients.
 
-use std::pin::pin;
 use std::sync::OnceLock;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
-use futures::channel::mpsc::UnboundedSender;
-use futures::future::select;
-use futures::{FutureExt as _, StreamExt as _};
+use futures::StreamExt as _;
 use synod_core::client::{ClientAnswer, ClientCall, ClientResponse};
 use synod_core::session::SessionResponse;
 use synod_core::{Clock as _, Encode as _, LogIndex, ReadLevel, Status};
@@ -18,19 +15,11 @@ use super::{Gate, Operations};
 use crate::engine::SESSION;
 use crate::runtime::{Runtime, lock};
 use crate::wire::{
-    Call, KeepAlive, LONG_POLL, MAX_PAYLOAD, RecentQuery, Request, Response, SLOW_QUERY,
-    STILL_RUNNING, digest,
+    Call, LONG_POLL, MAX_PAYLOAD, RecentQuery, Request, Response, STILL_RUNNING, digest,
 };
 
 /// The shortest time between two evaluations of a watched query whose answer stays the same.
 const WATCH_PAUSE: Duration = Duration::from_millis(10);
-
-/// The attempts of a request that avoid a node with slow queries. Later ones wait for their turn,
-/// or a request could starve while all nodes have such queries.
-const DETOURS: u32 = 2;
-
-/// The queue for the keep-alives of a remote client, or `None` for a client in this process.
-type Caller<'a> = Option<&'a UnboundedSender<ClientResponse>>;
 
 /// The state that all clients of a server share.
 pub(crate) struct Endpoint {
@@ -44,9 +33,9 @@ pub(crate) struct Endpoint {
 
 impl Endpoint {
     /// Answers a request from the network.
-    pub(super) async fn answer(&self, request: Request, from: Caller<'_>) -> Response {
+    pub(super) async fn answer(&self, request: Request) -> Response {
         match request {
-            Request::Call(call) => Response::Call(fit_frame(self.call(call, None, from).await)),
+            Request::Call(call) => Response::Call(fit_frame(self.call(call, None).await)),
             // Boxed, so that the future of every command stays small.
             Request::Admin(operation) => Box::pin(self.operations.answer(operation)).await,
             Request::Hello(cluster, node)
@@ -65,63 +54,19 @@ impl Endpoint {
         }
     }
 
-    /// Returns whether a remote client should ask another node, because its call would wait for slow
-    /// queries. A leader still replicates then, so a follower can answer commands and queries.
-    fn redirects(&self, call: &Call) -> bool {
-        let queries = || lock(&self.gate.engine.queries);
-        queries().is_saturated()
-            && (call.query().is_some() || !queries().has_views)
-            && !matches!(call, Call::Session(request) if request.attempt > DETOURS)
-            && lock(&self.gate.life).contacts.roster().len() > 1
-    }
-
-    /// Runs `read`, and sends keep-alives while the query of `call` runs or waits for slow ones. A
-    /// read that waits for a quorum or for `apply` gets none, so its client leaves. Returns `None`
-    /// if the client should ask another node at once.
-    async fn attend<F: Future>(&self, call: Call, from: Caller<'_>, read: F) -> Option<F::Output> {
-        let engine = &self.gate.engine;
-        let arrived = Instant::now();
-        let mut has_begun = false;
-        // A view may read a faulty state until after its repair, when `withhold` would pass it.
-        let isolation = pin!(engine.isolation().map(|_| None));
-        let read = pin!(read.map(Some));
-        let mut outcome = select(read, isolation);
-
-        loop {
-            if let Ok(first) = timeout(&self.runtime, SLOW_QUERY, &mut outcome).await {
-                return first.factor_first().0;
-            }
-            let Some(connection) = from else { continue };
-            has_begun |= lock(&engine.queries).has_begun(call.query()?, arrived);
-            if !has_begun && self.redirects(&call) {
-                return None;
-            }
-            if has_begun || lock(&engine.queries).is_saturated() {
-                let mut sign = call.response(ClientAnswer::Busy);
-                sign.id = KeepAlive::id(sign.id);
-                connection.unbounded_send(sign).ok();
-            }
-        }
-    }
-
     /// Answers a call. With a term, this node must lead in it to accept a command.
-    pub(crate) async fn call(
-        &self,
-        call: Call,
-        term: Option<u64>,
-        from: Caller<'_>,
-    ) -> ClientResponse {
+    pub(crate) async fn call(&self, call: Call, term: Option<u64>) -> ClientResponse {
         let mut response = call.response(ClientAnswer::NotLeader);
         response.answer = match call {
-            _ if from.is_some() && self.redirects(&call) => ClientAnswer::NotLeader,
             Call::Session(request) => match (self.objection(&request.call).await, term) {
                 (Some(answer), _) => answer,
                 (None, _) if matches!(request.call, ClientCall::Read { .. }) => {
-                    let call = Call::Session(request.clone());
-                    match Box::pin(self.attend(call, from, self.node.serve(request))).await {
-                        Some(response) => return self.withhold(response).await,
-                        None => ClientAnswer::NotLeader,
+                    let before = self.gate.engine.isolations();
+                    let answered = self.withhold(self.node.serve(request).await).await;
+                    if self.gate.engine.isolations() == before {
+                        return answered;
                     }
+                    ClientAnswer::NotLeader
                 }
                 (None, None) => return self.withhold(self.node.serve(request).await).await,
                 (None, Some(term)) => {
@@ -131,7 +76,7 @@ impl Endpoint {
                 }
             },
             // Boxed, so that the future of every command stays small.
-            Call::Recent(query) => Box::pin(self.read_recent(query, from)).await,
+            Call::Recent(query) => Box::pin(self.read_recent(query)).await,
         };
         response.leader = self.node.leader();
         response
@@ -198,8 +143,10 @@ impl Endpoint {
 
     /// Returns the first answer that is new to the client, `Busy` if there is none, or `NotLeader` if the client should
     /// ask another node.
-    async fn read_recent(&self, asked: RecentQuery, from: Caller<'_>) -> ClientAnswer {
-        if !self.gate.begin().await {
+    async fn read_recent(&self, asked: RecentQuery) -> ClientAnswer {
+        let engine = &self.gate.engine;
+        let before = engine.isolations();
+        if engine.is_isolated() || !self.gate.begin().await {
             return ClientAnswer::NotLeader;
         }
         let until = self.runtime.now() + LONG_POLL;
@@ -213,12 +160,11 @@ impl Endpoint {
                 // A linearizable read sees all that the client has seen on other nodes.
                 let staleness = (applied >= asked.seen).then_some(asked.max_staleness);
                 let staleness = staleness.unwrap_or(Duration::ZERO);
-                let read = async { self.node.read_within(asked.query.clone(), staleness).await };
-                let read = self.attend(Call::Recent(asked.clone()), from, read);
-                let Some(Ok(ReadResponse { response, index })) = read.await else {
+                let read = self.node.read_within(asked.query.clone(), staleness);
+                let Ok(ReadResponse { response, index }) = read.await else {
                     return ClientAnswer::NotLeader;
                 };
-                if !self.operations.readiness.may_answer().await {
+                if !self.operations.readiness.may_answer().await || engine.isolations() != before {
                     return ClientAnswer::NotLeader;
                 }
                 if asked.unless.is_none_or(|known| known != digest(&response)) {
@@ -284,9 +230,9 @@ mod tests {
     fn operations_do_not_enlarge_the_future_of_a_command() {
         // The future keeps the request as an argument, as a variable and as a binding.
         let limit =
-            future_size(|it: &Endpoint, call| it.call(call, None, None)) + 3 * size_of::<Request>();
+            future_size(|it: &Endpoint, call| it.call(call, None)) + 3 * size_of::<Request>();
         let sizes = [
-            future_size(|it: &Endpoint, request| it.answer(request, None)),
+            future_size(Endpoint::answer),
             limit,
             future_size(Operations::answer),
         ];

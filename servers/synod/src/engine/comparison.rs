@@ -40,6 +40,7 @@ impl Engine {
             let is_isolated = origin.is_some() || matches!(self.batch, Batch::Void);
             let was_isolated = self.shared.is_isolated.swap(is_isolated, Relaxed);
             if is_isolated != was_isolated || origin != before {
+                self.shared.isolations.fetch_add(1, Relaxed);
                 // A database may have stored the mark just before a crash, without the snapshot.
                 let needs_snapshot = origin != before || self.is_durable && origin.is_some();
                 state.news.push(News::Isolation {

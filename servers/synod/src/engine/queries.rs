@@ -1,7 +1,7 @@
 //! The queries that a node is running, on the thread of `apply` or on views.
 
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use synod_core::LogIndex;
@@ -11,10 +11,13 @@ use super::app::RawView;
 use super::shared::{News, Queries, Shared};
 use crate::encoding::describe;
 use crate::runtime::lock;
-use crate::wire::{SLOW_QUERY, digest};
+use crate::wire::{KeepAlive, SLOW_QUERY, digest};
 
 /// The most answers of slow queries whose digests a node keeps for watches.
 const REMEMBERED: usize = 256;
+
+/// The least time between two warnings of slow queries.
+const WARNING_PAUSE: Duration = Duration::from_secs(60);
 
 /// A view as the node takes it.
 pub(crate) type View = Box<dyn FnMut(&Bytes) -> ReadResponse + Send>;
@@ -29,6 +32,14 @@ impl Queries {
     /// Returns whether slow queries occupy all views, or else the thread of `apply`.
     pub(crate) fn is_saturated(&self) -> bool {
         self.slow() == self.running.len()
+    }
+
+    /// Returns whether a slow query is running or has just ended.
+    pub(crate) fn explains_delay(&self) -> bool {
+        self.slow() > 0
+            || self
+                .last_slow
+                .is_some_and(|it| it.elapsed() < KeepAlive::SPAN)
     }
 
     /// Returns the number of slow queries that are running.
@@ -46,7 +57,7 @@ pub(super) fn start(shared: &Arc<Shared>, views: Vec<RawView>, stored: LogIndex)
         has_views: !views.is_empty(),
         committed: stored,
         committing: stored,
-        answered: Vec::new(),
+        ..Queries::default()
     };
 
     let track = |(slot, mut view): (usize, RawView)| -> View {
@@ -64,18 +75,25 @@ pub(super) fn start(shared: &Arc<Shared>, views: Vec<RawView>, stored: LogIndex)
 /// Runs a query in a slot, and warns if it has held up commands.
 pub(super) fn run(on: &Shared, slot: usize, query: &Bytes, ask: impl FnOnce() -> Bytes) -> Bytes {
     let began = Instant::now();
-    let seen = lock(&on.queries).committed;
-    lock(&on.queries).running[slot] = Some((query.clone(), began));
+    let seen = {
+        let mut queries = lock(&on.queries);
+        queries.running[slot] = Some((query.clone(), began));
+        queries.committed
+    };
     let answer = ask();
     let took = began.elapsed();
+    // Hash before the lock, which each commit needs.
+    let slow = (took >= SLOW_QUERY).then(|| (digest(query), digest(&answer), seen));
 
     let mut queries = lock(&on.queries);
     queries.running[slot] = None;
-    if took >= SLOW_QUERY {
-        let digests = (digest(query), digest(&answer), seen);
+    if let Some(digests) = slow {
         queries.answered.insert(0, digests);
         queries.answered.truncate(REMEMBERED);
-        if !queries.has_views {
+        queries.last_slow = Some(Instant::now());
+        let is_old = |warning: Instant| warning.elapsed() >= WARNING_PAUSE;
+        if !queries.has_views && queries.last_warning.is_none_or(is_old) {
+            queries.last_warning = queries.last_slow;
             let query = describe(query);
             on.tell(News::Warning(format!(
                 "has applied no command for {took:.1?} because of the query {query}; shorten it, or use `Durable::views`"

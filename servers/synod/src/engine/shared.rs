@@ -28,6 +28,7 @@ pub(crate) struct Shared {
     /// Whether this node has not yet caught up since its start, and checked its replay.
     pub(super) is_replaying: AtomicBool,
     pub(super) is_isolated: AtomicBool,
+    pub(super) isolations: AtomicU32,
     pub(crate) queries: Mutex<Queries>,
     state: Mutex<State>,
 }
@@ -93,6 +94,9 @@ pub(crate) struct Queries {
     pub(super) committing: LogIndex,
     /// The digests of slow queries and of their answers, each with `committed` at its start.
     pub(crate) answered: Vec<(u64, u64, LogIndex)>,
+    /// The end of the last slow query.
+    pub(super) last_slow: Option<Instant>,
+    pub(super) last_warning: Option<Instant>,
 }
 
 /// A state as it was at one entry.
@@ -166,6 +170,12 @@ impl Shared {
     /// Returns whether this node must not answer, because its state differs from the majority's.
     pub(crate) fn is_isolated(&self) -> bool {
         self.is_isolated.load(Relaxed)
+    }
+
+    /// Returns how often an isolation has begun or ended. A read is void if this changes meanwhile,
+    /// because a view may read a faulty state until after its repair.
+    pub(crate) fn isolations(&self) -> u32 {
+        self.isolations.load(Relaxed)
     }
 
     /// Waits until this node is isolated. Returns `None` once the engine has ended.

@@ -19,9 +19,11 @@ pub(crate) const STILL_RUNNING: &str = "a slow query is still running; raise `wi
 pub(crate) struct KeepAlive(Mutex<Instant>);
 
 impl KeepAlive {
-    /// Allows the node as much silence as at a first attempt.
+    /// The silence that a keep-alive allows, as long as a first attempt.
+    pub(crate) const SPAN: Duration = Duration::from_secs(1);
+
     pub(crate) fn renew(&self, now: Instant) {
-        *lock(&self.0) = now + Duration::from_secs(1);
+        *lock(&self.0) = now + Self::SPAN;
     }
 
     pub(crate) fn holds(&self, now: Instant) -> bool {

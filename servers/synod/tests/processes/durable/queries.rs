@@ -7,6 +7,7 @@ use futures::future::join_all;
 use futures::{FutureExt as _, StreamExt as _};
 use synod::test::MemoryCluster;
 use synod::{Client, Divergence, ReadLevel, Server};
+use synod_node::ApplyOn;
 use synod_testkit::wait::eventually;
 use tokio::runtime::{Builder, Handle};
 use tokio::task::JoinHandle;
@@ -227,8 +228,6 @@ async fn an_answer_from_before_a_repair_is_withheld() {
     let lab = Lab::new(3, 2).await;
     lab.disks[2].lock().committed.rows[0] = "damaged".into();
     let (report, _) = lab.report(&patient(&lab.servers[2])).await;
-    // Only a slow query can outlast a repair.
-    sleep(LONG / 10).await;
     lab.cluster
         .client()
         .build_admin()
@@ -259,4 +258,73 @@ async fn a_view_survives_a_panic_and_a_shutdown_waits_for_it() {
 
     let server = super::start(lab.cluster.node(1), &lab.disks[0]).await;
     assert_eq!(rows(&server).await, "v1 a");
+}
+
+#[tokio::test]
+async fn a_failed_node_does_not_wait_for_a_view() {
+    let disk = Disk::default();
+    disk.lock().views = 1;
+    let node = MemoryCluster::new(1).node(1);
+    let server = super::start(node.node(|it| it.apply_on(ApplyOn::Driver)), &disk).await;
+    disk.hold("view");
+    let client = server.client().with_timeout(LONG / 10);
+    eventually(async || client.query(&()).await.is_err() && disk.count("view") == 1).await;
+
+    disk.lock().panicking = "commit";
+    client.submit(add("a")).await.unwrap_err();
+    soon(server.stopped()).await.unwrap_err();
+    assert_eq!(disk.count("query"), 0, "the view has ended first");
+    disk.hold("");
+}
+
+#[tokio::test]
+async fn a_local_client_repeats_a_read_that_no_slow_query_delays() {
+    let lab = Lab::new(1, 0).await;
+    let node = lab.servers[0].node();
+    let commits = lab.disks[0].count("commit");
+    lab.hold("commit");
+    let command = lab.remote.submit(add("b"));
+    let read = async {
+        eventually(async || lab.disks[0].count("commit") > commits).await;
+        let before = node.metrics().reads;
+        let answer = ask(&patient(&lab.servers[0]));
+        eventually(async || node.metrics().reads >= before + 2).await;
+        lab.hold("");
+        answer.await.unwrap()
+    };
+    assert_eq!(tokio::join!(command, read).1, "v1 a b");
+}
+
+#[tokio::test]
+async fn a_read_finds_the_only_free_node_and_each_node_warns_once() {
+    let lab = Lab::new(3, 0).await;
+    for free in 0..3 {
+        let before = lab.queries();
+        lab.hold("query");
+        lab.disks[free].hold("");
+        let reports = Vec::from_iter(lab.servers.iter().map(|it| ask(&patient(it))));
+        eventually(async || lab.queries() >= before + 3).await;
+        sleep(LONG / 20).await;
+
+        let client = lab.remote.with_timeout(PATIENCE / 3);
+        client.query(&()).await.unwrap();
+        lab.hold("");
+        join_all(reports).await;
+    }
+    let warnings = || lab.events.lock().unwrap().matches("of the query").count();
+    eventually(async || warnings() == 3).await;
+}
+
+#[tokio::test]
+async fn a_leader_hands_over_during_a_report() {
+    let lab = Lab::new(3, 1).await;
+    let id = lab.servers[0].node().leader().unwrap();
+    let leader = &lab.servers[id.0 as usize - 1];
+    let (report, _) = lab.report(&patient(leader)).await;
+    let release = async {
+        eventually(async || leader.node().leader().is_some_and(|it| it != id)).await;
+        lab.hold("");
+    };
+    tokio::join!(leader.shutdown(), release).0.unwrap();
+    assert_eq!(report.await.unwrap(), "v1 a");
 }
