@@ -10,6 +10,8 @@ use synod_zookeeper::files::FileError;
 
 use crate::report::reword;
 
+pub(crate) const STILL_LISTENS: &str = "a server still listens";
+
 /// The reason why a server has not started, or has stopped. `Debug` prints the message, because
 /// `main` and `unwrap` show an error that way.
 #[derive(Clone, thiserror::Error)]
@@ -64,12 +66,14 @@ impl Error {
     pub fn kind(&self) -> FailureKind {
         match self {
             Self::ForeignData(_) => FailureKind::ExistingData,
+            Self::Listen { error, .. } => (&**error).into(),
+            Self::Migration { why, .. } if why.starts_with(STILL_LISTENS) => {
+                FailureKind::AddressInUse
+            }
             Self::Migration { path, why } => Self::directory(path, why).kind(),
             Self::Start(error) => error.kind(),
             Self::Node(error) => error.into(),
-            Self::Listen { .. } | Self::Source(_) | Self::System(_) | Self::Stopped => {
-                FailureKind::Other
-            }
+            Self::Source(_) | Self::System(_) | Self::Stopped => FailureKind::Other,
         }
     }
 

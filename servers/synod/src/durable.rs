@@ -37,9 +37,8 @@ pub trait Durable: Api + Send {
     /// Returns whether the database has more than your program creates when it opens a new one. The
     /// server asks at a start without records, and then imports or refuses such data.
     ///
-    /// With `None`, the default, content counts as data if its snapshot exceeds 1 MiB, or is no
-    /// smaller than the different one with which the same `VERSION` began the cluster. Other
-    /// content counts as a schema, which a snapshot may replace.
+    /// With `None`, the default, content may be a schema. The server then keeps its snapshot in the
+    /// data directory, and warns if the cluster began with other content.
     fn has_data(&self) -> Result<Option<bool>> {
         Ok(None)
     }

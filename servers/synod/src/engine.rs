@@ -27,6 +27,7 @@ use synod_core::{
 use crate::api::Step;
 use crate::durable::Result;
 use crate::encoding::{describe, failure};
+use crate::failure::{LACKS_IMPORT, as_text};
 use crate::replicated::UPGRADE;
 use crate::runtime::lock;
 use crate::verification::Divergence;
@@ -34,6 +35,7 @@ pub(crate) use app::{App, OnDisk, Raw};
 pub(crate) use comparison::{contained, hash};
 pub(crate) use control::{Control, SESSION, Transfer};
 use history::History;
+use origin::Origin;
 use records::Records;
 pub(crate) use shared::{Comparisons, Intake, News, Part, Shared, State};
 pub(crate) use stream::Reader;
@@ -48,6 +50,8 @@ pub(crate) struct Options {
     /// The least time between two regular comparisons, if there are any.
     pub(crate) verify_every: Option<Duration>,
     pub(crate) divergence: Divergence,
+    /// Whether the engine has a thread of its own, on which it can wait for a donor.
+    pub(crate) may_block: bool,
 }
 
 /// An application with the state that the server keeps for it.
@@ -94,7 +98,7 @@ impl Engine {
         if stored == LogIndex::START {
             records.begin_feed(stored);
             if is_durable {
-                records.set_origin(stored::origin(&*app)?);
+                records.set_own_origin(Some(stored::origin(&*app)?));
             }
         }
         let shared = Arc::default();
@@ -120,6 +124,56 @@ impl Engine {
             engine.shared.tell(News::Skipped(*index));
         }
         Ok(engine)
+    }
+
+    /// Returns the name and the content of the file that must exist before the first entry or
+    /// snapshot. This blocks.
+    pub(crate) fn origin_copy(&self) -> Result<Option<(String, Reader)>> {
+        let own = self.shared.lock().records.own_origin();
+        let own = own.filter(|_| self.stored == LogIndex::START);
+        let Some(name) = own.and_then(Origin::copy_name) else {
+            return Ok(None);
+        };
+
+        // The export may fail at a table that `upgrade` has not made yet.
+        let shared = Arc::clone(&self.shared);
+        let chunks = self.app.snapshot()?.take_while(move |chunk| {
+            if let Err(why) = chunk {
+                let text = format!("has copied only a part of its new database: {why}");
+                shared.tell(News::Warning(text));
+            }
+            chunk.is_ok()
+        });
+        Ok(Some((name, Reader::new(Chunks::new(chunks)))))
+    }
+
+    fn settle_origin(&mut self, cluster: Origin) -> Result<()> {
+        // Each node may propose its own, also one that has not caught up. The first counts.
+        if self.shared.missing_origin().is_none() {
+            return Ok(());
+        }
+        self.check_origin(Some(cluster))?;
+        self.shared.lock().records.set_origin(cluster);
+
+        if self.shared.lacks_import() {
+            if self.node.is_none() || !self.options.may_block {
+                return Err(LACKS_IMPORT.into());
+            }
+            // The node does not stop: the only node with the data may need its vote.
+            self.batch = Batch::Void;
+            self.update_isolation();
+        }
+        Ok(())
+    }
+
+    fn check_origin(&self, cluster: Option<Origin>) -> Result<()> {
+        let own = self.shared.lock().records.own_origin();
+        if let Some(own) = own
+            && let Some(warning) = own.check(cluster)?
+        {
+            self.shared.tell(News::Warning(warning));
+        }
+        Ok(())
     }
 
     fn check_version(&self, cluster: u32) -> Result<()> {
@@ -215,12 +269,7 @@ impl Engine {
                 }
                 Ok(())
             }
-            Control::Origin(cluster) => {
-                // Each node may propose its own, also one that has not caught up. The first counts.
-                let own = self.shared.lock().records.settle_origin();
-                own.filter(|_| !had_begun)
-                    .map_or(Ok(()), |own| own.check_log(cluster))
-            }
+            Control::Origin(cluster) => self.settle_origin(cluster),
             Control::Timer => {
                 let due = self.shared.lock().records.take_timer(self.sessions.clock());
                 due.map_or(Ok(()), |command| self.run(index, &command).map(drop))
@@ -289,16 +338,18 @@ impl Engine {
     }
 
     fn replace(&mut self, snapshot: Chunks) -> Result<()> {
-        let (records, sessions, data) = stored::thaw(snapshot)?;
+        let (mut records, sessions, data) = stored::thaw(snapshot)?;
         self.check_version(records.version())?;
-        if let Some(own) = self.shared.lock().records.origin() {
-            own.check_snapshot(records.origin())?;
+        self.check_origin(records.origin().or_else(|| records.own_origin()))?;
+        // In a snapshot from before the first command, this origin is still to be proposed.
+        if records.origin().is_some() || sessions.clock() > 0 {
+            records.set_own_origin(None);
         }
         if matches!(self.batch, Batch::None) {
             self.app.begin()?;
         }
         (self.batch, self.stored) = (Batch::Restored, LogIndex::START);
-        if let Some(warning) = self.app.restore(data)? {
+        if let Some(warning) = self.app.restore(data).map_err(as_text)? {
             self.shared.tell(News::Warning(warning));
         }
         self.sessions = sessions;
@@ -402,7 +453,7 @@ impl StateMachine for Engine {
 impl Drop for Engine {
     fn drop(&mut self) {
         // A frozen state may hold a transaction of the database.
-        self.shared.lock().comparisons.frozen = None;
+        self.shared.lock().comparisons.frozen.clear();
         self.shared.change(|state| state.has_ended = true);
     }
 }
@@ -413,9 +464,9 @@ fn naming<T>(what: impl Fn() -> String, work: impl FnOnce() -> Result<T>) -> Res
         let text = panic.downcast_ref::<String>().map(String::as_str);
         let text = text.or_else(|| panic.downcast_ref().copied());
         let text = text.unwrap_or("without a message");
-        resume_unwind(Box::new(format!("{}: {text}", what())))
+        resume_unwind(Box::new(as_text(format!("{}: {text}", what()))))
     });
-    result.map_err(|error| format!("{}: {error}", what()).into())
+    result.map_err(|error| as_text(format!("{}: {error}", what())).into())
 }
 
 fn flatten(error: impl ToString) -> StateMachineError {

@@ -70,6 +70,9 @@ impl StartError {
         if matches!(self, Self::NoData(_)) {
             return FailureKind::LostData;
         }
+        if let Self::Listen { error, .. } = self {
+            return error.into();
+        }
         FailureKind::of_text(&self.to_string())
     }
 

@@ -2,6 +2,9 @@
 //!
 //! Released variants cannot gain a field, and servers send a refusal as text. Such an error has
 //! one of the constants below. Those of refusals are part of the protocol, and must not change.
+//! Words in quotation marks do not count: they are a name, a path or a text of the application.
+
+use std::io;
 
 use synod_core::Refusal;
 use synod_core::io::StorageError;
@@ -33,9 +36,11 @@ pub(crate) const LACKS_IMPORT: &str = "the database lacks the existing data that
 pub enum FailureKind {
     /// Another process has the data directory open.
     DirectoryLocked,
+    /// Another process or member has the address.
+    AddressInUse,
     /// The node lacks its data, or has an outdated copy. Correct the path, or replace the node.
     LostData,
-    /// The node has data that is not imported, and leaves it unchanged.
+    /// The node has data that is not imported, and keeps it.
     ExistingData,
     /// A replay gives old commands another effect. Start the earlier release.
     ChangedHistory,
@@ -59,6 +64,8 @@ impl FailureKind {
         let kinds = [
             (&*in_use, Self::DirectoryLocked),
             (&Refusal::StorageFull.to_string(), Self::DiskFull),
+            ("no space left while writing", Self::DiskFull),
+            (STORAGE_RULE, Self::LostData),
             (LOG_ENDS, Self::LostData),
             (EMPTY_STORAGE, Self::LostData),
             (LACKS_IMPORT, Self::LostData),
@@ -67,8 +74,12 @@ impl FailureKind {
             (OUTSIDE, Self::NotAMember),
             (UPGRADE_MEMBER, Self::NeedsUpgrade),
             (UPGRADE_MEMBERS, Self::NeedsUpgrade),
-            (LACKS_RIGHT, Self::PermissionDenied),
+            (
+                &format!(r#"the client "" {LACKS_RIGHT} """#),
+                Self::PermissionDenied,
+            ),
         ];
+        let why = without_quotations(why);
         let found = kinds.into_iter().find(|(words, _)| why.contains(words));
         found.map_or(Self::Other, |(_, kind)| kind)
     }
@@ -79,7 +90,45 @@ impl From<&NodeError> for FailureKind {
         match error {
             NodeError::Storage(StorageError::Full { .. }) => Self::DiskFull,
             NodeError::FailStop(stop) if stop.rule == STORAGE_RULE => Self::LostData,
+            NodeError::StateMachineAhead { .. } => Self::LostData,
             other => Self::of_text(&other.to_string()),
         }
     }
+}
+
+impl From<&io::Error> for FailureKind {
+    fn from(error: &io::Error) -> Self {
+        match error.kind() {
+            io::ErrorKind::AddrInUse => Self::AddressInUse,
+            io::ErrorKind::StorageFull => Self::DiskFull,
+            _ => Self::Other,
+        }
+    }
+}
+
+/// Returns a text of the application, in quotation marks if it would have a kind without them.
+pub(crate) fn as_text(text: impl ToString) -> String {
+    let text = text.to_string();
+    if FailureKind::of_text(&text) == FailureKind::Other {
+        return text;
+    }
+    format!("{text:?}")
+}
+
+/// Empties each string that `{:?}` has written.
+fn without_quotations(mut text: &str) -> String {
+    let mut own = String::new();
+    let mut is_escaped = false;
+    let mut closes = |c| {
+        let is_end = c == '"' && !is_escaped;
+        is_escaped = c == '\\' && !is_escaped;
+        is_end
+    };
+    while let Some((before, rest)) = text.split_once('"')
+        && let Some((_, after)) = rest.split_once(&mut closes)
+    {
+        own.extend([before, "\"\""]);
+        text = after;
+    }
+    own + text
 }

@@ -2,7 +2,7 @@
 
 use std::fs::{self, File};
 use std::io::ErrorKind::{NotADirectory, NotFound};
-use std::io::{self, Write as _};
+use std::io::{self, Read};
 use std::ops::Deref;
 use std::path::{Path, PathBuf};
 
@@ -50,10 +50,16 @@ impl DataDirectory {
 
     /// Writes a file as [`replace_file`] does.
     pub(crate) fn replace(&self, name: &str, content: impl AsRef<[u8]>) -> io::Result<()> {
+        self.replace_from(name, content.as_ref())
+    }
+
+    pub(crate) fn replace_from(&self, name: &str, mut content: impl Read) -> io::Result<()> {
         let Some(files) = &self.memory else {
             return replace_file(self, name, content);
         };
-        files.put(name, content.as_ref());
+        let mut bytes = Vec::new();
+        content.read_to_end(&mut bytes)?;
+        files.put(name, &bytes);
         Ok(())
     }
 
@@ -74,16 +80,12 @@ impl Deref for DataDirectory {
 }
 
 /// Writes a file durably. A crash or an error leaves the old content or the new one. The error names the file.
-pub(crate) fn replace_file(
-    directory: &Path,
-    name: &str,
-    content: impl AsRef<[u8]>,
-) -> io::Result<()> {
+pub(crate) fn replace_file(directory: &Path, name: &str, mut content: impl Read) -> io::Result<()> {
     let path = directory.join(name);
     let staged = path.with_extension("new");
-    let replace = || {
+    let mut replace = || {
         let mut file = File::create(&staged)?;
-        file.write_all(content.as_ref())?;
+        io::copy(&mut content, &mut file)?;
         file.sync_all()?;
         fs::rename(&staged, &path)?;
         sync_directory(directory)

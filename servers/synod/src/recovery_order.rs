@@ -34,7 +34,7 @@ impl Order {
             Ok(()) | Err(_) => sync_directory(directory)?,
         }
         let text = format!("{} {}\n", self.survivor.0, self.emptied.join(" "));
-        replace_file(directory, Step::Rebuild.file(), text)
+        replace_file(directory, Step::Rebuild.file(), text.as_bytes())
     }
 }
 

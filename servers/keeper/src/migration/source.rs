@@ -12,7 +12,7 @@ use flate2::read::MultiGzDecoder;
 use synod::core::{Chunks, Encode as _, StateMachineError};
 
 use crate::config::Config;
-use crate::error::Error;
+use crate::error::{Error, STILL_LISTENS};
 
 /// The subdirectory in which ZooKeeper keeps its logs and its snapshots.
 pub(super) const DIRECTORY: &str = "version-2";
@@ -110,7 +110,7 @@ pub(super) fn directories(config: &Config) -> [PathBuf; 2] {
 pub(super) fn refuse_running_server(config: &Config) -> Result<(), Error> {
     let address = config.client_address.to_string();
     if TcpListener::bind(&address).is_err_and(|error| error.kind() == ErrorKind::AddrInUse) {
-        let why = format!("a server still listens at {address}, and it must have stopped");
+        let why = format!("{STILL_LISTENS} at {address}, and it must have stopped");
         return Err(Error::migration(&config.data_dir, why));
     }
     Ok(())

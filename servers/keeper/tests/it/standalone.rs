@@ -53,6 +53,7 @@ fn a_restart_on_the_same_port_keeps_data_and_sessions() {
     let start = || runtime.block_on(Keeper::start(config(&directory, port, "")));
     let keeper = start().unwrap();
     assert!(matches!(start(), Err(Error::Listen { .. })));
+    assert!(start().is_err_and(|it| it.kind() == synod::FailureKind::AddressInUse));
     let mut client = Client::connect(keeper.local_addr()).unwrap();
     call(&mut client, &create("/own", "kept", CreateFlags::EPHEMERAL));
     let second = runtime.block_on(async {

@@ -105,6 +105,9 @@ impl AdminError {
         if matches!(self, Self::NotAMember(_)) {
             return FailureKind::NotAMember;
         }
+        if matches!(self, Self::AddressInUse { .. }) {
+            return FailureKind::AddressInUse;
+        }
         FailureKind::of_text(&self.to_string())
     }
 

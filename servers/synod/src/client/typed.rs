@@ -15,6 +15,7 @@ use super::RawClient;
 use crate::api::Api;
 use crate::encoding;
 use crate::error::RequestError;
+use crate::failure::as_text;
 
 /// A client of a replicated service. It finds the leader and retries until its time-out, 10 s by default.
 ///
@@ -126,11 +127,11 @@ impl<S: Api> Client<S> {
 }
 
 fn encode(request: &(impl Serialize + ?Sized)) -> Result<Bytes, RequestError> {
-    encoding::encode(request).map_err(|error| RequestError::Refused(error.to_string()))
+    encoding::encode(request).map_err(|error| RequestError::Refused(as_text(error)))
 }
 
 fn decode<T: DeserializeOwned>(result: Result<Bytes, RequestError>) -> Result<T, RequestError> {
-    encoding::decode_result(&result?).map_err(|error| RequestError::Refused(error.to_string()))
+    encoding::decode_result(&result?).map_err(|error| RequestError::Refused(as_text(error)))
 }
 
 impl<S> From<RawClient> for Client<S> {

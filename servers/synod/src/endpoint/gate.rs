@@ -17,7 +17,7 @@ use super::{Readiness, build};
 use crate::api::Api;
 use crate::encoding::{decode, failure, may_have_nested_option, reading, variant, variants};
 use crate::engine::{Control, Shared};
-use crate::failure::{UPGRADE_MEMBER, UPGRADE_MEMBERS};
+use crate::failure::{UPGRADE_MEMBER, UPGRADE_MEMBERS, as_text};
 use crate::membership::{Life, Release, View};
 use crate::runtime::{Runtime, lock};
 use crate::wire::{ATTEMPT, SLOW_SYNCS};
@@ -99,7 +99,11 @@ impl Gate {
         let sent = &command[..];
         let since = match catch_unwind(|| check(sent)).unwrap_or_else(panicked) {
             Ok(since) => since,
-            Err(why) => return Some(ClientAnswer::Refused(self.with_advice(why, command))),
+            Err(why) => {
+                return Some(ClientAnswer::Refused(
+                    self.with_advice(as_text(why), command),
+                ));
+            }
         };
         if !self.await_time().await {
             return Some(ClientAnswer::NotLeader);

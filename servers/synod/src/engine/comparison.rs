@@ -12,10 +12,12 @@ use synod_core::{Chunks, Encode as _, LogIndex, NodeId, StateMachine, StateMachi
 use xxhash_rust::xxh3::Xxh3;
 
 use super::control::Transfer;
+use super::origin::Origin;
 use super::shared::{Frozen, News, Part, Shared};
 use super::{Batch, Engine};
 use crate::durable;
 use crate::encoding::{TOO_DEEP, describe};
+use crate::failure::EXISTING_DATA;
 use crate::verification::{Divergence, Verification};
 use crate::wire::CHUNK_TIMEOUT;
 
@@ -61,7 +63,9 @@ impl Engine {
             let own = &mut self.shared.lock().comparisons;
             let may_freeze = own.freezes_after.take_if(|it| *it < index).is_some();
             own.asked = index;
-            if !may_freeze {
+            // The empty founders of an import ask at once, and each blocks until it is served.
+            let is_awaited = transfer.is_some() && self.is_durable && !self.shared.is_replaying();
+            if !(may_freeze || is_awaited) {
                 return Ok(());
             }
             if transfer.is_none() {
@@ -83,7 +87,7 @@ impl Engine {
             transfer,
         };
         self.shared
-            .change(|state| state.comparisons.frozen = Some(frozen));
+            .change(|state| state.comparisons.frozen.push_back(frozen));
         Ok(())
     }
 
@@ -161,6 +165,9 @@ impl Engine {
             .filter(|_| found.index == state.comparisons.taken);
         if found.digests.len() > 1 && own.is_some_and(|own| found.digests.contains(&own)) {
             state.news.push(News::Compared(found.clone()));
+            if self.node.is_some_and(|it| found.majority.contains(&it)) {
+                state.records.set_own_origin(None);
+            }
         }
         if found.index >= state.comparisons.latest.index {
             state.comparisons.latest = found;
@@ -179,6 +186,10 @@ impl Engine {
         let Some((_, parts)) = self.shared.lock().comparisons.inbox.take_if(is_this) else {
             return Ok(());
         };
+        // This node began with more than the cluster and has never agreed, so that was no schema.
+        if self.shared.lock().records.origins_differ(Origin::exceeds) {
+            return Err(EXISTING_DATA.into());
+        }
         let outcome = if self.receive(parts)? {
             self.commit(index)?;
             Ok(index)

@@ -2,9 +2,12 @@
 //!
 //! No entry can rebuild that content, so a node must neither lose it nor apply the log to another
 //! origin. The first command of the log has the origin of the cluster, and so has each snapshot.
+//!
+//! Without `has_data`, the content may be a schema, even one that differs on each node. A node
+//! then keeps a copy of it, and continues.
 
 use crate::durable;
-use crate::failure::{EXISTING_DATA, LACKS_IMPORT};
+use crate::failure::EXISTING_DATA;
 
 /// The description of a database that has no records yet.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -19,29 +22,36 @@ pub(crate) struct Origin {
 }
 
 impl Origin {
-    /// Refuses a log that began with other data.
-    pub(super) fn check_log(self, cluster: Self) -> durable::Result<()> {
-        self.check_snapshot(Some(cluster))?;
-        if cluster.exceeds(Some(self)) {
-            return Err(LACKS_IMPORT.into());
+    /// Refuses a cluster that did not begin with this data, and returns a warning if it may be a
+    /// schema. A cluster founded by `d84831b1` has no origin.
+    pub(super) fn check(self, cluster: Option<Self>) -> durable::Result<Option<String>> {
+        if self.size_bytes == 0 || cluster.is_some_and(|it| it.digest == self.digest) {
+            return Ok(None);
         }
-        Ok(())
-    }
-
-    /// Refuses a snapshot that would erase data. A cluster founded by `d84831b1` has no origin.
-    pub(super) fn check_snapshot(self, cluster: Option<Self>) -> durable::Result<()> {
-        if self.exceeds(cluster) {
+        if self.is_data || cluster.is_some_and(|it| it.size_bytes == 0 && self.exceeds(it)) {
             return Err(EXISTING_DATA.into());
         }
-        Ok(())
+        Ok(self.copy_name().map(|name| {
+            format!(
+                "does not import the content with which its database began; the file `{name}` in \
+                 the data directory has a copy. Implement `Durable::has_data` to refuse such data"
+            )
+        }))
     }
 
-    /// Returns whether this database has data that `other` lacks. One version creates one empty
-    /// database, so of two different ones the larger has data.
-    fn exceeds(self, other: Option<Self>) -> bool {
-        let differs = other.is_none_or(|it| it.digest != self.digest);
-        let is_larger = |it: Self| it.version == self.version && it.size_bytes <= self.size_bytes;
-        differs && self.size_bytes > 0 && (self.is_data || other.is_some_and(is_larger))
+    /// Returns whether this database has more than the same version had in `other`.
+    pub(super) fn exceeds(self, other: Self) -> bool {
+        self.version == other.version && self.size_bytes > other.size_bytes
+    }
+
+    /// Returns whether this database is empty, and the cluster began with content.
+    pub(super) fn lacks(self, cluster: Self) -> bool {
+        self.size_bytes == 0 && cluster.size_bytes > 0
+    }
+
+    /// Returns the name of the file for content that a snapshot may replace.
+    pub(super) fn copy_name(self) -> Option<String> {
+        (self.size_bytes > 0 && !self.is_data).then(|| format!("origin-{:016x}", self.digest))
     }
 }
 

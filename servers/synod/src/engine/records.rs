@@ -5,8 +5,8 @@
 //! | key | value |
 //! |---|---|
 //! | `v` | the version of the cluster |
-//! | `o` | the origin of a durable state |
-//! | `O` | none: the log has named the origin of the cluster |
+//! | `o` | the origin of this database, until other nodes are known to have its content |
+//! | `O` | the origin of the cluster |
 //! | `t`, name | the time of a timer |
 //! | `d`, time, name | the command of that timer |
 //! | `f`, index | a command and its response in the feed |
@@ -43,23 +43,28 @@ impl Records {
         self.set(b"v".into(), Some(version.to_bytes()));
     }
 
-    pub(crate) fn origin(&self) -> Option<Origin> {
+    pub(super) fn own_origin(&self) -> Option<Origin> {
         self.get(b"o")
     }
 
+    pub(super) fn set_own_origin(&mut self, origin: Option<Origin>) {
+        if origin != self.own_origin() {
+            self.set(b"o".into(), origin.map(|it| it.to_bytes()));
+        }
+    }
+
+    pub(crate) fn origin(&self) -> Option<Origin> {
+        self.get(b"O")
+    }
+
     pub(super) fn set_origin(&mut self, origin: Origin) {
-        self.set(b"o".into(), Some(origin.to_bytes()));
+        self.set(b"O".into(), Some(origin.to_bytes()));
     }
 
-    /// Returns the origin until the log has named that of the cluster.
-    pub(crate) fn unsettled_origin(&self) -> Option<Origin> {
-        self.origin().filter(|_| !self.all.contains_key(&b"O"[..]))
-    }
-
-    /// Returns the origin at the first call.
-    pub(super) fn settle_origin(&mut self) -> Option<Origin> {
-        self.unsettled_origin()
-            .inspect(|_| self.set(b"O".into(), Some(Bytes::new())))
+    /// Returns whether the origins of this database and of the cluster differ in this way.
+    pub(super) fn origins_differ(&self, how: fn(Origin, Origin) -> bool) -> bool {
+        let origins = self.own_origin().zip(self.origin());
+        origins.is_some_and(|(own, cluster)| own.digest != cluster.digest && how(own, cluster))
     }
 
     /// Replaces or removes a timer.

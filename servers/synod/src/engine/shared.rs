@@ -1,6 +1,6 @@
 //! The part of the engine that other threads read.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering::Relaxed};
 use std::sync::mpsc::{Receiver, SyncSender};
@@ -12,6 +12,7 @@ use bytes::Bytes;
 use synod_core::{Chunks, LogIndex, NodeId};
 
 use super::control::{Control, Transfer};
+use super::origin::Origin;
 use super::records::Records;
 use crate::durable;
 use crate::runtime::lock;
@@ -49,7 +50,7 @@ pub(crate) struct Comparisons {
     /// The last entry at which the engine freezes nothing, because the node replays it or catches
     /// up. `None` while an earlier frozen state is in use.
     pub(crate) freezes_after: Option<LogIndex>,
-    pub(crate) frozen: Option<Frozen>,
+    pub(crate) frozen: VecDeque<Frozen>,
     /// The last entry that has asked for a digest.
     pub(crate) asked: LogIndex,
     /// The last entry at which this node has frozen its state for a digest.
@@ -154,8 +155,17 @@ impl Shared {
 
     /// Returns the entry with which the log of a new durable cluster must begin.
     pub(crate) fn missing_origin(&self) -> Option<Control> {
-        let origin = self.lock().records.unsettled_origin();
-        origin.filter(|_| !self.has_begun()).map(Control::Origin)
+        let records = &self.lock().records;
+        let is_missing = records.origin().is_none() && !self.has_begun();
+        records
+            .own_origin()
+            .filter(|_| is_missing)
+            .map(Control::Origin)
+    }
+
+    /// Returns whether this node waits for the data that the cluster has imported.
+    pub(crate) fn lacks_import(&self) -> bool {
+        self.lock().records.origins_differ(Origin::lacks)
     }
 
     pub(crate) fn changed(&self) -> LogIndex {

@@ -24,9 +24,6 @@ const HEAD: &[u8] = b"h";
 /// The format of the records in a database.
 const FORMAT: u8 = 1;
 
-/// The most that a program is taken to create in a new database, unless it has `has_data`.
-const SCHEMA_BYTES: u64 = 1 << 20;
-
 /// Returns the start of a snapshot.
 pub(super) fn freeze(records: &Records, sessions: &SessionTable) -> Chunks {
     let head = (WITH_RECORDS, records.all.len() as u64).to_bytes();
@@ -126,7 +123,7 @@ pub(super) fn origin(app: &dyn App) -> Result<Origin> {
     }
 
     // The export of an empty database may fail, because `upgrade` has not made its tables yet.
-    let is_data = has_data.unwrap_or(size_bytes > SCHEMA_BYTES);
+    let is_data = has_data == Some(true);
     if is_data {
         outcome.map_err(|why| format!("the database cannot be imported: {why}"))?;
     }

@@ -42,7 +42,9 @@ async fn use_frozen_states(members: Members<'_>) -> Option<()> {
     engine.lock().comparisons.freezes_after = Some(status.last);
     engine.lock().comparisons.is_witness = status.role == Role::Witness;
     loop {
-        let frozen = engine.wait(|state| state.comparisons.frozen.take()).await?;
+        let frozen = engine
+            .wait(|state| state.comparisons.frozen.pop_front())
+            .await?;
         let mut digest = None;
         if let Some(transfer) = frozen.transfer {
             repair::donate(members, &transfer, frozen.chunks).await;

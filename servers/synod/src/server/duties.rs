@@ -126,13 +126,9 @@ pub(super) async fn cover(endpoint: &Endpoint, index: LogIndex) -> Result<(), Sn
 /// would not get from the log. A restart continues with this.
 async fn spread_origin(endpoint: &Endpoint) -> Option<()> {
     let (node, engine) = (&endpoint.node, &endpoint.gate.engine);
-    let settled = |State { records, .. }: &mut State| {
-        records
-            .unsettled_origin()
-            .is_none()
-            .then(|| records.origin())
-    };
-    let origin = engine.wait(settled).await??;
+    let origin = engine
+        .wait(|state| state.records.origin().filter(|_| !engine.is_isolated()))
+        .await?;
     while origin.size_bytes > 0 && node.status().await.ok()?.compacted == LogIndex::START {
         if cover(endpoint, LogIndex(1)).await.is_err() || compact_retained(node).await.is_none() {
             endpoint.runtime.sleep(SNAPSHOT_PAUSE).await;

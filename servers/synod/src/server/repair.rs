@@ -41,7 +41,8 @@ const PAUSES: Backoff = Backoff::new(Duration::from_millis(500), Duration::from_
 pub(super) async fn hand_over(endpoint: &Endpoint) {
     let node = &endpoint.node;
     while endpoint.gate.engine.isolation().await.is_some() {
-        if node.leader() == Some(node.node()) {
+        // Empty founders have no snapshot, and would pass the leadership back and forth.
+        if node.leader() == Some(node.node()) && !endpoint.gate.engine.lacks_import() {
             // The usual successor may be isolated, too.
             let mut others = endpoint
                 .gate
@@ -62,10 +63,18 @@ pub(super) async fn hand_over(endpoint: &Endpoint) {
     }
 }
 
-/// Repairs this node whenever it is isolated, if that is the setting.
+/// Repairs this node whenever it is isolated, if that is the setting or it lacks imported data.
 pub(super) async fn run(members: Members<'_>, setting: Divergence, observer: &Observer) {
     let (endpoint, engine) = (members.endpoint, &members.endpoint.gate.engine);
     if setting != Divergence::Repair {
+        while engine.isolation().await.is_some() && engine.lacks_import() {
+            if let Err(why) = repair(members, observer).await {
+                observer(&Event::Warning(format!(
+                    "waits for the imported data: {why}"
+                )));
+                endpoint.runtime.sleep(PAUSES.delay(1, fresh_seed())).await;
+            }
+        }
         // An isolation from a backup concerns the node of another cluster, and only a comparison ends it.
         while engine.isolation().await.is_some()
             && engine.lock().comparisons.taken == LogIndex::START
@@ -92,7 +101,11 @@ pub(super) async fn run(members: Members<'_>, setting: Divergence, observer: &Ob
 async fn repair(members: Members<'_>, observer: &Observer) -> Result<()> {
     let engine = &members.endpoint.gate.engine;
     // The isolation may date from before a restart, and the majority of that time may be gone.
-    let donors = compare(members).await?.majority;
+    let found = compare(members).await?;
+    let mut donors = found.majority.clone();
+    if donors.is_empty() && engine.lacks_import() && !found.has_difference() {
+        donors.extend(found.compared());
+    }
     if !engine.is_isolated() {
         return Ok(());
     }

@@ -22,6 +22,7 @@ use crate::endpoint::Rules;
 use crate::engine::{App, Engine, OnDisk, Raw};
 use crate::error::StartError;
 use crate::failure::{EMPTY_STORAGE, LOG_ENDS};
+use crate::files::DataDirectory;
 use crate::membership::{Life, Peers};
 use crate::recovery_order::Step;
 use crate::replicated::{Replicated, Typed};
@@ -132,6 +133,8 @@ impl ServerBuilder {
                 // The engine blocks during a repair, and the driver must not.
                 settings.node = settings.node.apply_on(ApplyOn::Thread);
             }
+            let threaded = settings.node.clone().apply_on(ApplyOn::Thread);
+            settings.engine.may_block = settings.node.clone().build().ok() == threaded.build().ok();
             let (cluster, options) = (settings.cluster.id, settings.engine.clone());
             let state = runtime.unblock(move || Engine::new(app, cluster, options));
             let mut state = state
@@ -149,6 +152,7 @@ impl ServerBuilder {
                     .clone()
                     .build(settings.protocol)?;
                 let rebuild = move || {
+                    let state = keep_origin(state, &settings.data)?;
                     recovery::rebuild(&settings, &config, state).map(|state| (settings, state))
                 };
                 (settings, state) = runtime.unblock(rebuild).await?;
@@ -178,6 +182,8 @@ impl ServerBuilder {
                 StreamConfig::builder(settings.id, settings.cluster.id),
                 self.adjust_transport,
             );
+            let path = settings.data.clone();
+            let state = runtime.unblock(move || keep_origin(state, &path)).await?;
             let protocol = settings.protocol;
             let start = Start {
                 runtime,
@@ -213,6 +219,16 @@ fn check_database(state: &Engine, log: &Restored, settings: &Settings) -> Result
          correct the path of either, or delete the database, which the cluster then rebuilds"
     );
     Err(StartError::directory(&settings.data, why))
+}
+
+/// Copies a new database that may have data, before a snapshot can replace it. This blocks.
+fn keep_origin(state: Engine, path: &DataDirectory) -> Result<Engine, StartError> {
+    let copy = state.origin_copy();
+    if let Some((name, content)) = copy.map_err(|why| StartError::setting("start_durable", why))? {
+        path.replace_from(&name, content)
+            .map_err(|why| StartError::directory(path, why))?;
+    }
+    Ok(state)
 }
 
 /// Opens the log, and reads it.

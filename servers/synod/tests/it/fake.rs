@@ -100,6 +100,12 @@ impl Api for Fake {
     /// The rows, separated by blanks.
     type Answer = String;
     const VERSION: u32 = 1;
+
+    fn validate(command: &Command) -> std::result::Result<(), String> {
+        let (Command::Add(row) | Command::AddAfter(row, _)) = command;
+        row.strip_prefix("refuse ")
+            .map_or(Ok(()), |why| Err(why.into()))
+    }
 }
 
 impl Durable for Fake {

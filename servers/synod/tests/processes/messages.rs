@@ -27,6 +27,7 @@ const KINDS: &[&str] = &[
     "the disk was lost…[LostData]",
     "it belongs to the cluster…[Other]",
     "by another process…[DirectoryLocked]",
+    "cannot listen…[AddressInUse]",
     "no space left…[DiskFull]",
 ];
 

@@ -41,29 +41,106 @@ async fn compacted(server: &Server<Fake>) {
     eventually(async || server.node().status().await.unwrap().compacted.0 > 0).await;
 }
 
+/// Starts two of three founders. They take no snapshot, so the last one gets the log.
+async fn majority(content: &str) -> (MemoryCluster, [Server<Fake>; 2]) {
+    let cluster = MemoryCluster::new(3);
+    let disks = [filled(content), filled(content)];
+    disks.iter().for_each(|it| it.lock().failing = "export");
+    let first = start(cluster.node(1), &disks[0]).await;
+    let second = start(cluster.node(2), &disks[1]).await;
+    submit(&first, add("a")).await;
+    (cluster, [first, second])
+}
+
 #[tokio::test]
 async fn a_founder_with_other_data_stops_and_keeps_it() {
-    for (others, own, kind) in [
-        ("", "x", ExistingData),
-        ("schema", "schema x", ExistingData),
-        ("x", "y", ExistingData),
-        ("x y", "z", LostData),
-        ("x", "", LostData),
-    ] {
-        let cluster = MemoryCluster::new(3);
-        let disks = [filled(others), filled(others)];
-        // Without a snapshot, the last founder gets the log.
-        disks.iter().for_each(|it| it.lock().failing = "export");
-        let first = start(cluster.node(1), &disks[0]).await;
-        let _second = start(cluster.node(2), &disks[1]).await;
-        submit(&first, add("a")).await;
+    for (others, own) in [("", filled("x")), ("x y", declared("z", true))] {
+        let (cluster, servers) = majority(others).await;
         for _ in 0..2 {
-            assert_eq!(refusal(cluster.node(3), filled(own)).await, kind, "{own}");
+            assert_eq!(refusal(cluster.node(3), own.clone()).await, ExistingData);
         }
 
         let cured = start(cluster.node(3), &filled(others)).await;
-        assert_eq!(rows(&cured).await, rows(&first).await);
+        assert_eq!(rows(&cured).await, rows(&servers[0]).await);
     }
+}
+
+#[tokio::test]
+async fn a_founder_with_more_than_the_schema_runs_and_refuses_a_repair() {
+    let (cluster, _servers) = majority("schema").await;
+    let disk = filled("schema x");
+    let server = start(cluster.node(3), &disk).await;
+    assert_eq!(rows(&server).await, "schema x v1 a");
+    server.shutdown().await.unwrap();
+
+    let server = start(cluster.node(3).on_divergence(Divergence::Repair), &disk).await;
+    cluster.client().build_admin().unwrap().verify().await.ok();
+    let error = soon(server.stopped()).await.unwrap_err();
+    assert_eq!(FailureKind::from(&error), ExistingData);
+    assert_eq!(disk.lock().committed.rows[1], "x");
+}
+
+#[tokio::test]
+async fn an_empty_node_that_cannot_wait_for_a_donor_stops() {
+    let (cluster, _servers) = majority("x").await;
+    let node = cluster
+        .node(3)
+        .node(|it| it.apply_on(synod::node::ApplyOn::Driver));
+    let server = start(node, &Disk::default()).await;
+    let error = soon(server.stopped()).await.unwrap_err();
+    assert_eq!(FailureKind::from(&error), LostData);
+}
+
+#[tokio::test]
+async fn the_only_filled_founder_gives_its_data_to_the_others() {
+    let import = async |protocol| loop {
+        let cluster = MemoryCluster::new(3);
+        let node = |id| cluster.node(id).protocol(protocol);
+        let disks = [declared("x", true), Disk::default(), Disk::default()];
+        let servers = join_all((1..).zip(&disks).map(|(id, it)| start(node(id), it))).await;
+        let client = servers[0].client().with_timeout(crate::support::PATIENCE);
+        let stop = tokio::select! {
+            Ok(_) = client.query(&()) => None,
+            outcome = servers[0].stopped() => outcome.err(),
+        };
+        if let Some(error) = stop {
+            // An empty founder has proposed its origin first.
+            assert_eq!(FailureKind::from(&error), ExistingData);
+            assert_eq!(disks[0].lock().committed, filled("x").lock().committed);
+            continue;
+        }
+        submit(&servers[0], add("a")).await;
+        for disk in &disks {
+            eventually(async || disk.lock().committed.rows == ["x", "v1", "a"]).await;
+        }
+        assert_eq!(rows(&servers[2]).await, "x v1 a");
+        break;
+    };
+    soon(join_all(PROTOCOLS.map(import))).await;
+}
+
+#[tokio::test]
+async fn a_text_of_the_application_has_no_kind() {
+    let (_cluster, server, _) = single().await;
+    let refused = async |text| {
+        server
+            .client()
+            .submit(add(&format!("refuse {text}")))
+            .await
+            .unwrap_err()
+    };
+    let full = synod::core::Refusal::StorageFull.to_string();
+    for text in [
+        &full,
+        r#"\"; upgrade or remove it"#,
+        r#"the client "a" lacks the right "b""#,
+    ] {
+        assert_eq!(refused(text).await.kind(), FailureKind::Other, "{text}");
+    }
+    assert_eq!(
+        refused("Ann lacks the right").await.to_string(),
+        "refused: Ann lacks the right"
+    );
 }
 
 #[tokio::test]
@@ -87,7 +164,7 @@ async fn copies_on_all_founders_are_imported_and_reach_empty_databases() {
 }
 
 #[tokio::test]
-async fn an_interrupted_import_continues_and_its_snapshot_replaces_only_schemas() {
+async fn an_interrupted_import_continues_and_its_snapshot_erases_no_data() {
     let cluster = MemoryCluster::new(1);
     let disk = filled("x y");
     disk.lock().failing = "export";
@@ -95,22 +172,33 @@ async fn an_interrupted_import_continues_and_its_snapshot_replaces_only_schemas(
     submit(&server, add("a")).await;
     server.shutdown().await.unwrap();
 
-    // The origin ends with the version of the founder, which becomes an earlier one.
-    disk.lock().committed.records.get_mut(&b"o"[..]).unwrap()[17] = 0;
     disk.lock().failing = "";
     let server = start(cluster.node(1), &disk).await;
     compacted(&server).await;
 
+    let data = declared("z", true);
+    assert_eq!(
+        refusal(learner(&cluster, 2).await, data).await,
+        ExistingData
+    );
+
     let large = "z".repeat(2 << 20);
-    for (id, data) in (2..).zip([declared("z", true), filled(&large)]) {
-        assert_eq!(
-            refusal(learner(&cluster, id).await, data).await,
-            ExistingData
-        );
-    }
-    for (id, schema) in (4..).zip([declared(&large, false), filled("later schema")]) {
-        let later = start(learner(&cluster, id).await, &schema).await;
+    for (id, disk, copies) in [
+        (3, declared("schema", false), vec![]),
+        (4, filled("z"), vec!["z"]),
+        (5, filled(&large), vec![&large]),
+    ] {
+        let root = tempfile::tempdir().unwrap();
+        let log = crate::pods::Log::default();
+        let node = learner(&cluster, id).await.data(root.path());
+        let later = start(log.of(node, "event"), &disk).await;
         assert_eq!(rows(&later).await, "x y v1 a");
+
+        let files = root.path().read_dir().unwrap().map(Result::unwrap);
+        let files = files.filter(|it| it.file_name().to_string_lossy().starts_with("origin-"));
+        let kept = files.map(|it| std::fs::read_to_string(it.path()).unwrap());
+        eventually(async || log.has(&["has a copy"]) != copies.is_empty()).await;
+        assert!(kept.eq(copies));
     }
 }
 
