@@ -11,6 +11,7 @@ use synod::core::io::StorageError;
 use synod::core::mem::MemStorage;
 use synod::node::wal::WalConfig;
 use synod::{Protocol, RestoreOptions, Server};
+use synod_testkit::wait::eventually;
 
 use super::{cluster, copy, refused, start, stops};
 use crate::faults::{Broken, Gate, gated};
@@ -135,6 +136,8 @@ pub(super) async fn slow_disk(log: Log) {
     let command = synod::encoding::encode(&"a").unwrap();
     client.submit(command.clone()).await.unwrap_err();
     log.says(&["the disk is slow or hangs"]).await;
+    // On a busy machine, that warning may be about an earlier write.
+    eventually(async || server.node().metrics().disk_write_ms >= 1000).await;
     let error = client.submit(command).await.unwrap_err().to_string();
     assert!(error.contains("the disk is slow"), "{error}");
 
