@@ -1,6 +1,6 @@
 //! A stock of items in SQLite, as the durable state of a replicated service.
 
-use std::io::{Read, Write};
+use std::io::{BufReader, BufWriter, Read, Write};
 
 use rusqlite::{Connection, ErrorCode, OpenFlags, OptionalExtension as _, Params, types::Value};
 use serde::{Deserialize, Serialize};
@@ -47,6 +47,21 @@ impl Database {
         Ok(Self(Connection::open_with_flags(path, flags)?))
     }
 
+    /// Restores a snapshot into a temporary database, since a foreign file may have any schema.
+    fn rehearse_restore(&self) -> Result<()> {
+        let (snapshot, out) = std::io::pipe()?;
+        let export = self.snapshot()?;
+        let exporting = std::thread::spawn(move || export(&mut BufWriter::new(out)));
+
+        let mut copy = Self::open("")?;
+        copy.begin()?;
+        let restored = copy.restore(&mut BufReader::new(&snapshot));
+        // The export ends first, or its error would be a broken pipe.
+        std::io::copy(&mut &snapshot, &mut std::io::sink())?;
+        exporting.join().map_err(|_| "the export has panicked")??;
+        restored.and_then(|()| copy.commit(&[]))
+    }
+
     fn run(&self, sql: &str, params: impl Params) -> rusqlite::Result<()> {
         self.0.prepare_cached(sql)?.execute(params).map(drop)
     }
@@ -78,6 +93,8 @@ impl Durable for Database {
     }
 
     fn has_data(&self) -> Result<Option<bool>> {
+        let failed = |why| format!("a snapshot of this file could not be restored: {why}");
+        self.rehearse_restore().map_err(failed)?;
         Ok(Some(!schema(&self.0)?.is_empty()))
     }
 

@@ -47,6 +47,20 @@ pub(crate) async fn imports_a_file() {
         .0
         .query_one("SELECT count FROM items", (), |row| row.get(0));
     assert_eq!(count, Ok(5));
+
+    for (table, cause) in [
+        ("(a REFERENCES items)", "FOREIGN KEY"),
+        ("(a, b AS (a))", "2 values"),
+        ("(a PRIMARY KEY) WITHOUT ROWID", "rowid"),
+    ] {
+        let sql = format!(
+            "PRAGMA foreign_keys = OFF; DROP TABLE IF EXISTS t;
+            CREATE TABLE t {table}; INSERT INTO t VALUES (1)"
+        );
+        replaced.0.execute_batch(&sql).unwrap();
+        let error = replaced.has_data().unwrap_err().to_string();
+        assert!(error.contains(cause), "{error}");
+    }
 }
 
 fn context(index: u64) -> Context<Database> {
