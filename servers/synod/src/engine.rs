@@ -228,6 +228,12 @@ impl Engine {
             }
             return Ok(SessionResponse::Stale);
         }
+        // A log of `d84831b1` begins without an origin.
+        let is_origin = matches!(control, Some(Control::Origin(_)));
+        if !had_begun && !is_origin && self.shared.missing_origin().is_some() {
+            self.check_origin(None)?;
+        }
+
         let admission = self.sessions.admit(index, entry);
         if let Some(control) = control {
             self.control(index, control, had_begun)?;

@@ -119,7 +119,8 @@ pub(super) fn origin(app: &dyn App) -> Result<Origin> {
     let is_blank = outcome.is_ok() && hasher.digest() == Xxh3::new().digest();
     if has_data.unwrap_or(!is_blank) {
         let count = |chunk: Bytes| size_bytes += chunk.len() as u64;
-        outcome = outcome.and(export(|| app.snapshot(), count));
+        let counted = export(|| app.snapshot(), count);
+        outcome = outcome.and(counted);
     }
 
     // The export of an empty database may fail, because `upgrade` has not made its tables yet.

@@ -8,7 +8,7 @@ use synod_testkit::wait::eventually;
 
 use super::{add, rows, single, start, submit};
 use crate::fake::{Disk, Fake};
-use crate::support::{PROTOCOLS, assert_says, soon};
+use crate::support::{Counters, PROTOCOLS, assert_says, soon};
 
 fn filled(rows: &str) -> Disk {
     let disk = Disk::default();
@@ -63,6 +63,17 @@ async fn a_founder_with_other_data_stops_and_keeps_it() {
         let cured = start(cluster.node(3), &filled(others)).await;
         assert_eq!(rows(&cured).await, rows(&servers[0]).await);
     }
+}
+
+#[tokio::test]
+async fn a_log_without_an_origin_is_not_applied_to_existing_data() {
+    // Like `d84831b1`, a state in memory names no origin.
+    let cluster = MemoryCluster::new(1);
+    let founder = cluster.node(1).start(Counters::default()).await.unwrap();
+    founder.client().submit("a".to_owned()).await.unwrap();
+
+    let node = learner(&cluster, 2).await;
+    assert_eq!(refusal(node, declared("x", true)).await, ExistingData);
 }
 
 #[tokio::test]
