@@ -19,7 +19,8 @@ pub enum Divergence {
     /// The node also answers no client, is not ready and hands over the leadership, until a later
     /// comparison finds it in the majority. It keeps voting.
     Isolate,
-    /// The node isolates itself, and replaces its state by that of a node in the majority.
+    /// The node isolates itself, and replaces its state by that of a node in the majority. With a
+    /// typed state, that node must run the same executable.
     Repair,
 }
 

@@ -44,6 +44,8 @@ pub(crate) enum Unready {
     Unconfirmed,
     #[error("its state differs from that of the majority; see `synod-ctl verify --help`")]
     Diverged,
+    #[error("it has stopped")]
+    Stopped,
 }
 
 impl Readiness {
@@ -68,7 +70,7 @@ impl Readiness {
         let outcome = timeout(&self.runtime, within, self.catch_up(&mut why)).await;
         let isolation = self.engine.is_isolated().then_some(Unready::Diverged);
         let reason = isolation.unwrap_or(why);
-        outcome.ok().flatten().ok_or(reason)
+        outcome.map_err(|_| reason)?.ok_or(Unready::Stopped)
     }
 
     /// Refuses to answer from the state alone, if that is frozen or has never been complete.

@@ -77,6 +77,8 @@ impl Engine {
             self.history.end = end.unwrap_or_default();
             self.shared.lock().comparisons.keeps_history = self.options.verify_every.is_some();
             self.shared.is_replaying.store(end.is_some(), Relaxed);
+            // The file of a database may have changed while the node was down.
+            self.shared.changed.fetch_max(self.stored.0, Relaxed);
         }
         self
     }

@@ -24,7 +24,7 @@ pub(crate) struct Shared {
     pub(super) version: AtomicU32,
     /// The latest time of an applied entry, in ms since the Unix epoch.
     pub(super) clock: AtomicU64,
-    /// The last entry that has run a command or an upgrade.
+    /// The last entry that has run a command or an upgrade, or else the one that a database had stored.
     pub(super) changed: AtomicU64,
     /// Whether this node has not yet caught up since its start, and checked its replay.
     pub(super) is_replaying: AtomicBool,

@@ -10,6 +10,7 @@ use synod_node::{SnapshotError, compact_retained};
 use synod_time::timeout;
 
 use super::event::{Event, Observer};
+use super::repair::{OTHER_BUILD, follows_builds};
 use crate::endpoint::{Endpoint, Unready};
 use crate::engine::{Control, News, State};
 use crate::runtime::lock;
@@ -91,6 +92,9 @@ async fn act_on_news(endpoint: &Endpoint, observer: &Observer) {
                 News::Compared(found) if found.has_difference() => {
                     agreement.failed(endpoint.runtime.now(), &found);
                     agreement.incident(endpoint.runtime.now(), "divergence", &found);
+                    if follows_builds(endpoint, &found) {
+                        observer(&Event::Warning(OTHER_BUILD.into()));
+                    }
                     Event::Diverged(found)
                 }
                 News::Compared(_) => {

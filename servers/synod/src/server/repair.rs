@@ -20,8 +20,8 @@ use super::inquiries::{Members, compare};
 use crate::durable::Result;
 use crate::endpoint::Endpoint;
 use crate::engine::{Control, Intake, Part, Reader, Transfer, contained};
-use crate::runtime::{Runtime, fresh_seed};
-use crate::verification::Divergence;
+use crate::runtime::{Runtime, fresh_seed, lock};
+use crate::verification::{Divergence, Verification};
 use crate::wire::ATTEMPT;
 
 /// The most bytes of a snapshot in one inquiry.
@@ -35,6 +35,21 @@ const QUEUE: usize = 64;
 
 /// The pauses between repairs. They grow, because a fault of the application may return at once.
 const PAUSES: Backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(600));
+
+/// The likely cause of a difference between builds, and its cure.
+pub(super) const OTHER_BUILD: &str = "differs from nodes of another build, and no repair crosses \
+    builds: a release may have changed an effect without raising `VERSION`. Roll it back, repair \
+    the minority, and release it with a higher `VERSION` and the old effect for a lower \
+    `cx.version()`";
+
+/// Returns whether all nodes that differ from this one are known to run other builds.
+pub(super) fn follows_builds(endpoint: &Endpoint, found: &Verification) -> bool {
+    let builds = lock(&endpoint.gate.life).contacts.other_builds();
+    found.digests.iter().all(|(node, digest)| {
+        let agrees = found.digests.contains(&(endpoint.node.node(), *digest));
+        agrees || builds.get(node).is_some_and(Option::is_some)
+    })
+}
 
 /// Gives up the leadership while this node is isolated, because its snapshots would spread the
 /// fault.
@@ -109,8 +124,16 @@ async fn repair(members: Members<'_>, observer: &Observer) -> Result<()> {
     if !engine.is_isolated() {
         return Ok(());
     }
+    if donors.is_empty() {
+        return Err("no majority of the voters agrees on a state".into());
+    }
+
+    // Between builds, the majority shows only how far a rollout has come, not which state is right.
+    let others = lock(&members.endpoint.gate.life).contacts.other_builds();
+    donors.retain(|donor| engine.lacks_import() || !others.contains_key(donor));
     let choice = (fresh_seed() as usize).checked_rem(donors.len());
-    let donor = donors[choice.ok_or("no majority of the voters agrees on a state")?];
+    let donor = donors[choice.ok_or(OTHER_BUILD)?];
+
     receive(members.endpoint, donor).await?;
     let text = format!("has replaced its state by that of node {}", donor.0);
     observer(&Event::Warning(text));

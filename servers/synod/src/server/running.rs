@@ -11,6 +11,7 @@ use futures::channel::oneshot;
 use futures::future::Shared;
 use synod_core::{LogIndex, NodeId};
 use synod_node::{Handle, NodeError};
+use synod_time::timeout;
 
 use super::{ServerBuilder, leadership};
 use crate::addresses::{parse_address, parse_name};
@@ -18,7 +19,7 @@ use crate::admin::AdminError;
 use crate::api::Api;
 use crate::client::{Client, RawClient};
 use crate::cluster::Cluster;
-use crate::endpoint::Endpoint;
+use crate::endpoint::{Endpoint, Unready};
 use crate::error::StartError;
 use crate::feed::{self, Applied, FeedError};
 use crate::runtime::lock;
@@ -177,17 +178,25 @@ impl<S> Server<S> {
     /// # Errors
     ///
     /// [`StartError::Unreachable`] after `within`, with the failure of each peer. The server keeps trying.
+    /// If it stops, the error comes at once and has the cause.
     pub async fn ready(&self, within: Duration) -> Result<(), StartError> {
         let endpoint = &self.running.endpoint;
         let why = match endpoint.operations.readiness.wait(within).await {
             Ok(()) => return Ok(()),
-            Err(why) if endpoint.outcome.get().is_none() => {
-                format!("{why}; {}", endpoint.operations.peers.hint())
+            Err(why) if endpoint.outcome.get().is_none() && !matches!(why, Unready::Stopped) => {
+                let hint = endpoint.operations.peers.hint();
+                format!("is not ready after {within:?}: {why}; {hint}")
             }
-            Err(_) => endpoint.hint(),
+            Err(_) => {
+                // The cause is known only once the server has ended.
+                timeout(&endpoint.runtime, within, self.stopped())
+                    .await
+                    .ok();
+                format!("is not ready: {}", endpoint.hint())
+            }
         };
         Err(StartError::Unreachable(format!(
-            "node {} is not ready after {within:?}: {why}",
+            "node {} {why}",
             self.node().node().0
         )))
     }

@@ -1,5 +1,7 @@
 //! The check of a replay against the comparisons in the log.
 
+use std::time::Duration;
+
 use futures::StreamExt as _;
 use futures::future::try_join_all;
 use serde::{Deserialize, Serialize};
@@ -15,13 +17,13 @@ const REFUSAL: &str = "the replay has led to another state";
 
 /// A state whose skipped field stands for the code of a release.
 #[derive(Default, Serialize, Deserialize)]
-struct Till<const VERSION: u32 = 0> {
+struct Till<const VERSION: u32 = 0, const BUILD: u32 = 0> {
     fees: u64,
     #[serde(skip)]
     percent: u64,
 }
 
-impl<const VERSION: u32> Replicated for Till<VERSION> {
+impl<const VERSION: u32, const BUILD: u32> Replicated for Till<VERSION, BUILD> {
     type Command = u64;
     type Response = ();
     type Query = ();
@@ -180,6 +182,10 @@ async fn a_database_that_was_rebuilt_differently_stays_refused() {
 
     let rebuilt = Disk::default();
     let new = start(&rebuilt).await.unwrap();
+    assert_says(
+        new.ready(PATIENCE).await,
+        "is not ready: the server has stopped",
+    );
     assert_says(soon(new.stopped()).await, REFUSAL);
     let refusal = start(&rebuilt).await.unwrap_err();
     assert_eq!(refusal.kind(), FailureKind::ChangedHistory, "{refusal}");
@@ -187,7 +193,7 @@ async fn a_database_that_was_rebuilt_differently_stays_refused() {
 }
 
 #[tokio::test]
-async fn a_database_that_has_missed_the_last_checkpoint_is_compared_before_it_answers() {
+async fn a_database_that_continues_from_its_file_is_compared_before_it_answers() {
     let cluster = MemoryCluster::new(3);
     let disks = [(); 3].map(|()| Disk::default());
     let start = |id| {
@@ -203,9 +209,32 @@ async fn a_database_that_has_missed_the_last_checkpoint_is_compared_before_it_an
     let admin = cluster.client().build_admin().unwrap();
     admin.verify().await.unwrap();
 
-    disks[2].lock().committed.rows.push("new effect".into());
-    let new = start(3).await.unwrap();
-    assert_eq!(patient(&new).query(&()).await.unwrap(), "v1 a b");
+    for fault in ["after a missed checkpoint", "with nothing to replay"] {
+        disks[2].lock().committed.rows.push(fault.into());
+        let new = start(3).await.unwrap();
+        assert_eq!(patient(&new).query(&()).await.unwrap(), "v1 a b");
+        kill(&new).await;
+    }
+}
+
+#[tokio::test]
+async fn a_difference_between_builds_names_the_version_and_is_repaired_only_after_a_rollback() {
+    let (cluster, old) = paid(3).await;
+    old[2].node().snapshot().await.unwrap();
+    old[2].shutdown().await.unwrap();
+    let log = Log::default();
+    let node = || log.of(cluster.node(3), 3).on_divergence(Divergence::Repair);
+    let new = node().start(Till::<0, 1>::default()).await.unwrap();
+    new.ready(PATIENCE).await.unwrap();
+
+    patient(&old[0]).submit(1000).await.unwrap();
+    log.says(&["another build", "`VERSION`"]).await;
+    log.says(&["is isolated"]).await;
+    assert_says(new.ready(Duration::from_secs(1)).await, "its state differs");
+    kill(&new).await;
+
+    let again = node().start(till::<0>(2)).await.unwrap();
+    assert_eq!(fees(&again).await, Ok(40));
 }
 
 #[tokio::test]
