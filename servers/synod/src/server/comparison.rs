@@ -17,6 +17,7 @@ use super::inquiries::{Members, compare};
 use super::repair;
 use crate::endpoint::Endpoint;
 use crate::engine::{Options, State, contained, hash};
+use crate::runtime::lock;
 
 /// The least ratio of the pause between two regular comparisons to the time for a digest.
 const REST: u32 = 200;
@@ -75,7 +76,10 @@ async fn record_early(endpoint: &Endpoint) {
         let rest = engine.lock().comparisons.cost * REST;
         endpoint.runtime.sleep(QUIET.max(rest)).await;
 
-        let is_due = engine.changed() == before || round.is_power_of_two();
+        // A changed effect should halt a rollout before the next node restarts.
+        let builds = lock(&endpoint.gate.life).contacts.other_builds();
+        let is_rollout = builds.values().any(Option::is_some);
+        let is_due = is_rollout || engine.changed() == before || round.is_power_of_two();
         // Replicas that differ would raise an alarm at each pause.
         let differs = engine.lock().comparisons.latest.has_difference();
         if is_due && !differs && engine.has_changed() && node.leader() == Some(node.node()) {
