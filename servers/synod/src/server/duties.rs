@@ -10,10 +10,10 @@ use synod_node::{SnapshotError, compact_retained};
 use synod_time::timeout;
 
 use super::event::{Event, Observer};
-use super::repair::{OTHER_BUILD, follows_builds};
 use crate::endpoint::{Endpoint, Unready};
 use crate::engine::{Control, News, State};
 use crate::runtime::lock;
+use crate::verification::Verification;
 
 /// The pause after a failure, and between two looks at the versions of the members during an upgrade.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -23,6 +23,12 @@ const SNAPSHOT_PAUSE: Duration = Duration::from_secs(30);
 
 /// The most timers that a leader proposes at once.
 const TIMERS: usize = 1024;
+
+/// The likely cause of a difference between builds, and its cure.
+pub(super) const OTHER_BUILD: &str = "differs from nodes of another build, and no repair crosses \
+    builds: a release may have changed an effect without raising `VERSION`. Roll it back, repair \
+    the minority, and release it with a higher `VERSION` and the old effect for a lower \
+    `cx.version()`";
 
 /// Does all of this work until the node ends.
 pub(super) async fn run(endpoint: &Endpoint, observer: &Observer) {
@@ -124,6 +130,15 @@ pub(super) async fn cover(endpoint: &Endpoint, index: LogIndex) -> Result<(), Sn
     // An earlier snapshot may be under way.
     while node.snapshot().await?.index() < index {}
     Ok(())
+}
+
+/// Returns whether all nodes that differ from this one are known to run other builds.
+fn follows_builds(endpoint: &Endpoint, found: &Verification) -> bool {
+    let builds = lock(&endpoint.gate.life).contacts.other_builds();
+    found.digests.iter().all(|(node, digest)| {
+        let agrees = found.digests.contains(&(endpoint.node.node(), *digest));
+        agrees || builds.get(node).is_some_and(Option::is_some)
+    })
 }
 
 /// Replaces the first entries by a snapshot if the database began with content, which a later node

@@ -14,14 +14,14 @@ use synod_monitor::Task;
 use synod_node::SnapshotError;
 use synod_time::Backoff;
 
-use super::duties::cover;
+use super::duties::{OTHER_BUILD, cover};
 use super::event::{Event, Observer};
 use super::inquiries::{Members, compare};
 use crate::durable::Result;
 use crate::endpoint::Endpoint;
 use crate::engine::{Control, Intake, Part, Reader, Transfer, contained};
 use crate::runtime::{Runtime, fresh_seed, lock};
-use crate::verification::{Divergence, Verification};
+use crate::verification::Divergence;
 use crate::wire::ATTEMPT;
 
 /// The most bytes of a snapshot in one inquiry.
@@ -35,21 +35,6 @@ const QUEUE: usize = 64;
 
 /// The pauses between repairs. They grow, because a fault of the application may return at once.
 const PAUSES: Backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(600));
-
-/// The likely cause of a difference between builds, and its cure.
-pub(super) const OTHER_BUILD: &str = "differs from nodes of another build, and no repair crosses \
-    builds: a release may have changed an effect without raising `VERSION`. Roll it back, repair \
-    the minority, and release it with a higher `VERSION` and the old effect for a lower \
-    `cx.version()`";
-
-/// Returns whether all nodes that differ from this one are known to run other builds.
-pub(super) fn follows_builds(endpoint: &Endpoint, found: &Verification) -> bool {
-    let builds = lock(&endpoint.gate.life).contacts.other_builds();
-    found.digests.iter().all(|(node, digest)| {
-        let agrees = found.digests.contains(&(endpoint.node.node(), *digest));
-        agrees || builds.get(node).is_some_and(Option::is_some)
-    })
-}
 
 /// Gives up the leadership while this node is isolated, because its snapshots would spread the
 /// fault.
