@@ -103,6 +103,8 @@ async fn a_slow_query_runs_once_and_warns_without_views() {
         } else {
             &lab.remote
         };
+        let last = async || lab.servers[0].node().status().await.unwrap().last;
+        let before = last().await;
         let mut watch = client.watch(&());
         let answer = async {
             match kind {
@@ -117,10 +119,12 @@ async fn a_slow_query_runs_once_and_warns_without_views() {
             lab.hold("");
         };
         assert_eq!(tokio::join!(answer, release).0.unwrap(), "v1 a");
+        assert_eq!(lab.queries(), 1, "{views} views, {place} {kind}");
         if kind == "watch" {
             timeout(LONG, watch.next()).await.unwrap_err();
+            // An election on a busy machine adds an entry, after which a watch must ask again.
+            assert!(lab.queries() == 1 || last().await > before, "{place}");
         }
-        assert_eq!(lab.queries(), 1, "{views} views, {place} {kind}");
 
         let warns = || {
             lab.events
