@@ -38,13 +38,18 @@ pub(crate) fn machine(config: &Config) -> Result<synod_zookeeper::Config, Error>
         .max_connections_per_address(config.max_connections_per_address.unwrap_or(usize::MAX))
         .max_frame_bytes(config.max_frame_bytes.min(REQUEST_BYTES))
         // An entry waits for the sync in flight, and then for its own.
-        .commit_timeout(2 * config.tick * config.sync_limit)
+        .commit_timeout(2 * sync_limit(config))
         .sweep_interval(config.container_check_interval)
         .ttl_nodes(config.has_ttl_nodes)
         .skip_acl(config.skips_acl)
         .reconfig(config.allows_reconfig)
         .quotas(config.enforces_quotas)
         .read_only_mode(config.has_read_only_mode);
+    // The clients of a standalone server have no other server to try.
+    if !config.members.is_empty() {
+        builder = builder.sync_limit(sync_limit(config));
+        announce_times(config);
+    }
     if !security.required_schemes.is_empty() {
         builder = builder.required_schemes(security.required_schemes.clone());
     }
@@ -68,6 +73,31 @@ pub(crate) fn machine(config: &Config) -> Result<synod_zookeeper::Config, Error>
         let why = error.to_string();
         StartError::Setting { name, why }.into()
     })
+}
+
+/// Returns the time of `syncLimit`, which must outlast an election.
+fn sync_limit(config: &Config) -> Duration {
+    (config.tick * config.sync_limit).max(Duration::from_secs(1))
+}
+
+/// Returns the time after which a silent leader is replaced.
+///
+/// A server holds its answers a third of a session's time-out after its last commit. Half of that
+/// time is for noticing a silent leader. A crash closes the links, and needs no time-out.
+fn silence(config: &Config) -> Duration {
+    let silence = (config.min_session_timeout / 6).min(sync_limit(config) / 3);
+    silence.clamp(Duration::from_millis(250), Duration::from_secs(2))
+}
+
+/// Logs the times that follow from the ticks, and where ZooKeeper would use others.
+fn announce_times(config: &Config) {
+    tracing::info!(
+        "closes its clients' connections within {:?} if it is cut off (syncLimit); unlike \
+         ZooKeeper, it allows a commit on slow disks twice that time, replaces a silent leader \
+         after {}ms, and lets a server catch up for longer than initLimit",
+        sync_limit(config),
+        silence(config).as_millis(),
+    );
 }
 
 /// Returns the builder of a node on the data directory. This blocks.
@@ -127,10 +157,7 @@ fn ensemble(cluster: String, config: &Config) -> ServerBuilder {
 
 /// Sets the protocol, its time-outs, and the limits of the log.
 pub(crate) fn tune(builder: ServerBuilder, config: &Config) -> ServerBuilder {
-    // A server holds its answers a third of a session's time-out after its last commit. Half of
-    // that time is for noticing a silent leader. A crash closes the links, and needs no time-out.
-    let silence = config.min_session_timeout / 6;
-    let silence = silence.clamp(Duration::from_millis(250), Duration::from_secs(2));
+    let silence = silence(config);
     let heartbeat = silence / 6;
     let command_bytes = REQUEST_BYTES + ENVELOPE_BYTES;
     let queue_bytes = 2 * command_bytes;

@@ -19,6 +19,7 @@ pub struct Config {
     pub(crate) max_session_timeout: Duration,
     pub(crate) handshake_timeout: Duration,
     pub(crate) commit_timeout: Duration,
+    pub(crate) sync_limit: Duration,
     pub(crate) sweep_interval: Duration,
     pub(crate) max_connections: usize,
     pub(crate) max_connections_per_address: usize,
@@ -151,6 +152,7 @@ impl Default for Config {
             max_session_timeout: Duration::from_secs(40),
             handshake_timeout: Duration::from_secs(10),
             commit_timeout: Duration::ZERO,
+            sync_limit: Duration::MAX,
             sweep_interval: Duration::from_secs(60),
             max_connections: 65_536,
             max_connections_per_address: 60,
@@ -197,9 +199,20 @@ impl ConfigBuilder {
     }
 
     /// Sets how long an entry may take while the log has a leader, as on slow disks, before it is
-    /// overdue. It always has a third of a session's time-out. Default: zero.
+    /// overdue. This only extends the time that an entry has otherwise: a third of a session's
+    /// time-out, within the [`sync_limit`](Self::sync_limit). Default: zero.
     pub const fn commit_timeout(mut self, timeout: Duration) -> Self {
         self.0.commit_timeout = timeout;
+        self
+    }
+
+    /// Sets how long a node that is cut off keeps its clients at most, as `syncLimit` does. It then
+    /// closes their connections, and they resume their sessions elsewhere.
+    ///
+    /// A node with sessions proposes an entry after a fifth of this time. The entry has the rest,
+    /// or the [`commit_timeout`](Self::commit_timeout). Default: no limit.
+    pub const fn sync_limit(mut self, limit: Duration) -> Self {
+        self.0.sync_limit = limit;
         self
     }
 
@@ -351,6 +364,7 @@ impl ConfigBuilder {
         )?;
         for (name, span) in [
             ("handshake_timeout in ms", config.handshake_timeout),
+            ("sync_limit in ms", config.sync_limit),
             ("sweep_interval in ms", config.sweep_interval),
         ] {
             check(name, span.as_millis(), 1, u128::MAX)?;

@@ -264,6 +264,9 @@ impl Server {
         }
         self.next_tick = now + self.config.tick_interval();
         let cx = Context::new(&self.config, &self.state, now);
+        if self.proposer.is_overdue(self.proposer.timeout_cap, now) {
+            self.connections.close_logged();
+        }
         self.connections.close_held(self.proposer.lease(), cx);
         self.connections.time_out(&mut self.proposer, cx);
         if let Some(leader) = &mut self.leader {
@@ -279,7 +282,8 @@ impl Server {
         let origins = self.state.sessions.origins();
         let timed = origins.filter(|&(origin, _)| self.leader.is_some() || Some(origin) == own);
         let shortest = timed.filter_map(|(_, row)| row.shortest_timeout()).min();
-        if shortest.is_some_and(|it| self.proposer.lease().needs_heartbeat(it.duration(), now)) {
+        let shortest = shortest.map(|it| it.duration().min(self.proposer.timeout_cap));
+        if shortest.is_some_and(|it| self.proposer.lease().needs_heartbeat(it, now)) {
             self.proposer.push_heartbeat();
         }
     }

@@ -68,6 +68,24 @@ fn options_of_the_jvm_in_the_environment_are_not_dropped() {
 }
 
 #[test]
+fn a_server_of_an_ensemble_says_what_follows_from_its_ticks() {
+    for (lines, limit, silence) in [
+        ("tickTime=2000", "within 10s", "after 666ms"),
+        (
+            "syncLimit=3\nminSessionTimeout=20000",
+            "within 3s",
+            "after 1000ms",
+        ),
+        ("tickTime=10", "within 1s", "after 250ms"),
+    ] {
+        let three = Ensemble::prepare(&["participant"; 3], lines);
+        let checked = Outcome::of(program().arg("--check").arg(three.file(0, "zoo.cfg")));
+        let text = checked.says(0, limit);
+        assert!(text.contains(silence), "{text}");
+    }
+}
+
+#[test]
 fn the_check_finds_data_of_zookeeper() {
     let one = Ensemble::prepare(&["participant"], "");
     fs::create_dir(one.file(0, "version-2")).unwrap();

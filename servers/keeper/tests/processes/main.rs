@@ -14,3 +14,4 @@ mod process;
 mod reconfig;
 #[path = "../it/support.rs"]
 mod support;
+mod sync_limit;

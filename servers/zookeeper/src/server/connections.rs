@@ -191,6 +191,15 @@ impl Connections {
         }
     }
 
+    /// Closes the connections of all sessions that the log knows. That includes idle ones, whose
+    /// clients may wait for an event.
+    pub(super) fn close_logged(&mut self) {
+        let logged = self.open.values().filter(|it| it.session().is_some());
+        for id in Vec::from_iter(logged.map(|it| it.id())) {
+            self.close(id, CloseReason::NoQuorum);
+        }
+    }
+
     /// Closes the connections of silent clients, and proposes the expiry of their sessions.
     pub(super) fn time_out(&mut self, proposer: &mut Proposer, cx: Context<'_>) {
         while let Some((id, mut timer)) = self.timers.pop_due(cx.now) {

@@ -24,6 +24,10 @@
 //!
 //! A node that has applied no batch of its own for T/3 proposes no expiry, so an outage of the log
 //! or a pause expires nothing. A new leader starts its timers again, as in ZooKeeper.
+//!
+//! With a long T, a node that is cut off would serve old data for long. The sync limit S bounds
+//! that: the node proposes a heartbeat from p + S/5, and closes the connections of all sessions
+//! when an entry has waited for 4S/5. The times of expiry do not depend on S, so nodes may differ.
 
 use core::time::Duration;
 
@@ -109,6 +113,11 @@ impl Stopwatch {
 /// Returns how long a lease holds for a session.
 pub(super) fn term(timeout: Duration) -> Duration {
     timeout / 3
+}
+
+/// Returns the time-out for which the wait for a heartbeat and a [`term`] add up to `sync_limit`.
+pub(super) fn timeout_within(sync_limit: Duration) -> Duration {
+    (sync_limit / 5).saturating_mul(12)
 }
 
 /// Returns the longest time-out that has passed if an origin has been silent for `silence`. The

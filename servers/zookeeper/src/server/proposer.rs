@@ -27,6 +27,8 @@ pub(super) struct Proposer {
     backoff: Backoff,
     /// How long an entry may wait for disks: zero without a leader.
     pub(super) commit_timeout: Duration,
+    /// Longer sessions count as having this time-out, for heartbeats and for overdue entries.
+    pub(super) timeout_cap: Duration,
     /// The time that the last batch has taken.
     latency: Duration,
     /// A time at which no entry in flight was committed.
@@ -61,6 +63,7 @@ impl Proposer {
             window: config.batches_in_flight,
             backoff: Backoff::up_to_times(2 * config.tick_interval(), 5),
             commit_timeout: Duration::ZERO,
+            timeout_cap: lease::timeout_within(config.sync_limit),
             latency: Duration::ZERO,
             uncommitted_at: Instant::START,
             origin: None,
@@ -112,7 +115,7 @@ impl Proposer {
 
     /// Returns how long an entry may take for a session with this time-out.
     pub(super) fn time_limit(&self, timeout: Duration) -> Duration {
-        lease::term(timeout).max(self.commit_timeout)
+        lease::term(timeout.min(self.timeout_cap)).max(self.commit_timeout)
     }
 
     /// Returns whether the oldest entry has taken too long for a session with this time-out.

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use synod_core::NodeId;
 use synod_zookeeper::wire::{Acl, Create, CreateFlags, Permissions, Request, SessionId, Write};
 use synod_zookeeper::{CloseReason, Config};
 
@@ -67,6 +68,49 @@ fn a_client_that_leaves_a_node_that_is_cut_off_keeps_its_session() {
     cluster.nodes[1].is_cut_off = false;
     cluster.run(2 * TIMEOUT);
     assert!(cluster.has("/held"));
+}
+
+#[test]
+fn the_sync_limit_ends_the_connections_of_long_sessions_and_not_the_sessions() {
+    let limit = Duration::from_secs(5);
+    let long = Duration::from_secs(120);
+    let config = Config::builder().session_timeouts(TIMEOUT, long);
+    let config = config.sync_limit(limit).commit_timeout(2 * limit);
+    // A node that still has a leader may be waiting for slow disks.
+    for (leader, kept) in [(None, limit * 4 / 5), (Some(NodeId(0)), 2 * limit)] {
+        for steps_since_heartbeat in 0..10 {
+            let mut cluster = Cluster::with(config.clone());
+            let idle = cluster.handshake(1, &opening(long));
+            cluster.run(3 * limit + steps_since_heartbeat * STEP);
+
+            cluster.nodes[1].is_cut_off = true;
+            cluster.drive(1, |server, now| server.leader_changed(leader, now));
+            cluster.run(kept);
+            assert_eq!(cluster[idle].closed, None);
+            cluster.run(limit / 5);
+            assert_eq!(cluster[idle].closed, Some(CloseReason::NoQuorum));
+            let refused = cluster.resume(idle, 1);
+            assert_eq!(cluster[refused].closed, Some(CloseReason::NoQuorum));
+
+            cluster.run(long - kept);
+            let moved = cluster.resume(idle, 2);
+            assert_eq!(cluster[moved].session, cluster[idle].session);
+        }
+    }
+}
+
+#[test]
+fn the_sync_limit_spares_the_sessions_of_the_read_only_mode() {
+    let mut cluster = Cluster::with(Config::builder().sync_limit(TIMEOUT).read_only_mode(true));
+    cluster.nodes[1].is_cut_off = true;
+    cluster.drive(1, |server, now| server.leader_changed(None, now));
+    cluster.run(TIMEOUT);
+
+    let mut request = opening(TIMEOUT);
+    request.read_only = Some(true);
+    let reader = cluster.handshake(1, &request);
+    cluster.run(TIMEOUT);
+    cluster.call(reader, exists("/", false)).unwrap();
 }
 
 #[test]
