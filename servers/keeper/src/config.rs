@@ -25,6 +25,7 @@ pub(crate) use self::members::{Address, Member};
 pub(crate) use self::monitoring::{HttpPort, Monitoring};
 pub(crate) use self::security::{CtlProtection, Security};
 use self::settings::Settings;
+use crate::small_file;
 
 /// ZooKeeper's four-letter words.
 pub(crate) const WORDS: [&str; 18] = [
@@ -305,7 +306,7 @@ impl FromStr for Config {
     type Err = ConfigError;
 
     fn from_str(text: &str) -> Result<Self, ConfigError> {
-        Self::new(Settings::parse("zoo.cfg", &properties::normalize(text))?)
+        Self::new(Settings::parse("zoo.cfg", &small_file::normalize(text))?)
     }
 }
 

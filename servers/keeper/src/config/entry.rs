@@ -26,7 +26,7 @@ impl Entry {
 
     /// Parses a decimal or hexadecimal number.
     pub(super) fn number(&self, range: RangeInclusive<i64>) -> Result<i64, ConfigError> {
-        let number = match self.value.strip_prefix("0x") {
+        let number = match self.value.to_ascii_lowercase().strip_prefix("0x") {
             Some(digits) => i64::from_str_radix(digits, 16),
             None => self.value.parse(),
         };

@@ -9,31 +9,7 @@ use crate::small_file;
 
 /// Reads a text file. Every line of the result ends with LF alone.
 pub(super) fn read(path: &Path) -> io::Result<String> {
-    let bytes = small_file::read(path)?;
-    let text = decode(&bytes).filter(|text| !text.contains('\0'));
-    let text = text.ok_or_else(|| io::Error::other("it is not UTF-8, UTF-16 or Latin-1"))?;
-    Ok(normalize(&text))
-}
-
-/// Removes byte-order marks, which also stand inside of joined files, and unifies the line ends.
-pub(super) fn normalize(text: &str) -> String {
-    let text = text.replace('\u{feff}', "");
-    text.replace("\r\n", "\n").replace('\r', "\n")
-}
-
-/// UTF-16 shows in its byte-order mark, or else in the zero byte of the first ASCII character.
-fn decode(bytes: &[u8]) -> Option<String> {
-    let unit = match bytes {
-        [0xff, 0xfe, ..] | [_, 0, ..] => u16::from_le_bytes,
-        [0xfe, 0xff, ..] | [0, _, ..] => u16::from_be_bytes,
-        _ => {
-            let latin1 = |_| bytes.iter().copied().map(char::from).collect();
-            return Some(str::from_utf8(bytes).map_or_else(latin1, String::from));
-        }
-    };
-    let (pairs, rest) = bytes.as_chunks();
-    let text = char::decode_utf16(pairs.iter().copied().map(unit)).collect::<Result<_, _>>();
-    text.ok().filter(|_| rest.is_empty())
+    small_file::text(&small_file::read(path)?)
 }
 
 /// Returns the entries of a normalized text in their order. Like ZooKeeper, it trims the values.
@@ -41,7 +17,8 @@ pub(super) fn parse(file: &str, text: &str) -> Result<Vec<Entry>, ConfigError> {
     let mut entries = Vec::new();
     let mut lines = text.lines().map(str::trim_start).zip(1..);
     while let Some((first, number)) = lines.next() {
-        if first.is_empty() || first.starts_with(['#', '!']) {
+        // After a lone backslash the entry has not begun, so a comment may still follow.
+        if trim(first).is_empty() || first == "\\" || first.starts_with(['#', '!']) {
             continue;
         }
         let mut line = String::from(first);
@@ -99,7 +76,12 @@ fn unescape(text: &str) -> Option<String> {
         };
         units.extend_from_slice(resolved.encode_utf16(&mut [0; 2]));
     }
-    Some(String::from_utf16_lossy(&units).trim().into())
+    Some(trim(&String::from_utf16_lossy(&units)).into())
+}
+
+/// Java also trims control characters, such as the Ctrl-Z with which Windows' `copy` ends a file.
+fn trim(text: &str) -> &str {
+    text.trim_matches(|c: char| c <= ' ' || c.is_whitespace())
 }
 
 fn hexadecimal_unit(chars: &mut Chars<'_>) -> Option<u16> {

@@ -127,6 +127,13 @@ impl Settings {
             let absolute = std::path::absolute(&path).unwrap_or_default();
             self.warn(&entry, &format!("is taken as {absolute:?}"));
         }
+
+        // Java reads UTF-8 as Latin-1, so ZooKeeper has kept its data under another name.
+        let in_java = PathBuf::from(String::from_iter(entry.value.bytes().map(char::from)));
+        if in_java != path && in_java.exists() {
+            let advice = format!("is not {in_java:?}, where ZooKeeper may have left its data");
+            self.warn(&entry, &advice);
+        }
         Ok(Some(path))
     }
 }

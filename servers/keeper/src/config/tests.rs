@@ -81,6 +81,9 @@ fn every_syntax_of_properties_is_read() {
         ("a\tb c", "a", "b c"),
         ("a = = b", "a", "= b"),
         ("a", "a", ""),
+        ("a=b\x1a", "a", "b"),
+        ("a=b\n\x1a", "a", "b"),
+        ("\\\n# x=y\n\\\n\n\\\na=b", "a", "b"),
         ("a\u{a0}=\u{a0}b\u{a0}", "a", "b"),
         ("! x=y\n # x=y \\\na=b", "a", "b"),
         ("a=b,\\\n   c,\\\n#d", "a", "b,c,#d"),
@@ -112,6 +115,7 @@ fn every_encoding_and_line_end_gives_the_same() {
         let text = "dataDir=/caf\\\n é\nclientPort=2181".replace('\n', end);
         let marked = format!("\u{feff}{text}");
         let mut files = vec![Vec::from_iter(text.chars().map(|c| c as u8))];
+        files.push(["\u{feff}".as_bytes(), &files[0]].concat());
         for text in [text, marked] {
             files.push(text.encode_utf16().flat_map(u16::to_le_bytes).collect());
             files.push(text.encode_utf16().flat_map(u16::to_be_bytes).collect());
@@ -124,6 +128,15 @@ fn every_encoding_and_line_end_gives_the_same() {
     }
     assert_error(load(b"ZKSN\0\0\0\x02"), &["zoo.cfg: it is not UTF-8"]);
     assert_error(load(&vec![b'#'; 2 << 20]), &["larger than 1 MiB"]);
+}
+
+#[test]
+fn a_directory_that_java_names_differently_gets_a_warning() {
+    let site = Site::new();
+    let load = || site.load("dataDir=DIR/café\nclientPort=2181").unwrap();
+    assert_warnings(&load(), &[]);
+    fs::create_dir(site.0.path().join("cafÃ©")).unwrap();
+    assert_warnings(&load(), &["cafÃ©\", where ZooKeeper"]);
 }
 
 #[test]
@@ -175,7 +188,7 @@ fn what_is_ignored_or_surprising_gets_a_warning() {
     for (line, text) in [
         ("maxClientCnxs=0", "did you mean maxClientCnxns?"),
         ("zookeeper.skipACL=yes", "did you mean skipACL?"),
-        ("colour=\u{1b}[31m", r#"colour="\u{1b}[31m" is ignored"#),
+        ("colour=a\u{1b}[31m", r#"colour="a\u{1b}[31m" is ignored"#),
         ("accessLog=on", "unknown"),
         ("skipACL=true", "only `yes`"),
         ("forceSync=no", "has no effect"),
@@ -315,6 +328,7 @@ fn the_files_of_images_and_packages_are_read() {
     let config = site.load(bitnami).unwrap();
     assert_eq!(config.members.len(), 3);
     assert_eq!(config.max_frame_bytes, 4 << 20);
+    assert_eq!(with("jute.maxbuffer=0XFF").unwrap().max_frame_bytes, 255);
     assert!(config.words.contains(&"ruok") && !config.words.contains(&"conf"));
     assert_warnings(&config, &[]);
 }

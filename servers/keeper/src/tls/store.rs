@@ -86,21 +86,15 @@ impl Store {
 
     fn read(&self) -> Result<Content, String> {
         let read = |path: &Path| {
-            let bytes =
-                small_file::read(path).map_err(|why| self.error(format!("{path:?}: {why}")))?;
-            // Editors may begin a text with a byte-order mark.
-            Ok::<_, String>(
-                bytes
-                    .strip_prefix("\u{feff}".as_bytes())
-                    .unwrap_or(&bytes)
-                    .to_vec(),
-            )
+            small_file::read(path).map_err(|why| self.error(format!("{path:?}: {why}")))
+        };
+        // A PEM may stand between bytes that are not text.
+        let text = |bytes: &[u8]| {
+            small_file::text(bytes).unwrap_or_else(|_| String::from_utf8_lossy(bytes).into())
         };
         let bytes = read(&self.path)?;
         let password = match &self.password_path {
-            Some(path) => String::from_utf8_lossy(&read(path)?)
-                .trim_end_matches(['\r', '\n'])
-                .into(),
+            Some(path) => text(&read(path)?).trim_end_matches('\n').into(),
             None => self.password.clone(),
         };
         match bytes[..] {
@@ -113,7 +107,7 @@ impl Store {
                 )))
             }
             [0x30, 0x80..=0x84, ..] => Ok(Content::Pkcs12 { bytes, password }),
-            _ => Ok(Content::Pem(bytes)),
+            _ => Ok(Content::Pem(text(&bytes).into_bytes())),
         }
     }
 }

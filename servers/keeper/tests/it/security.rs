@@ -38,9 +38,9 @@ impl Site {
         let write = |name: &str, bytes: &[u8]| fs::write(root.path().join(name), bytes).unwrap();
         let own = authority.issue("server", &["localhost"]);
         let nodes = authority.issue("nodes", &["nodes.zookeeper-zab.synod"]);
-        write("own", own.pem().as_bytes());
+        write("own", &as_powershell_saves(&own.pem()));
         write("own.p12", &pkcs12(&own, "hunter2"));
-        write("password", "\u{feff}hunter2\n".as_bytes());
+        write("password", &as_powershell_saves("hunter2\n"));
         write("nodes", nodes.pem().as_bytes());
         write("trusted", authority.certificate.pem().as_bytes());
         let text = format!(
@@ -71,6 +71,11 @@ impl Site {
         let mut client = Client::connect(self.via(own)).ok()?;
         Some(format!("{:?}", client.call(&Request::WhoAmI).ok()?.ok()?))
     }
+}
+
+fn as_powershell_saves(text: &str) -> Vec<u8> {
+    let text = format!("\u{feff}{text}").replace('\n', "\r\n");
+    text.encode_utf16().flat_map(u16::to_le_bytes).collect()
 }
 
 #[test]
