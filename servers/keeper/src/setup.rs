@@ -7,7 +7,7 @@ use std::time::Duration;
 use synod::core::replicated_log::LogLimits;
 use synod::node::ApplyOn;
 use synod::node::stream::{self, InsecurePlaintext, Tunnel};
-use synod::{Server, ServerBuilder, StartError};
+use synod::{Protocol, Server, ServerBuilder, StartError};
 
 use crate::config::{self, Config, Security};
 use crate::error::Error;
@@ -37,8 +37,7 @@ pub(crate) fn machine(config: &Config) -> Result<synod_zookeeper::Config, Error>
         .session_timeouts(config.min_session_timeout, config.max_session_timeout)
         .max_connections_per_address(config.max_connections_per_address.unwrap_or(usize::MAX))
         .max_frame_bytes(config.max_frame_bytes.min(REQUEST_BYTES))
-        // An entry waits for the sync in flight, and then for its own.
-        .commit_timeout(2 * sync_limit(config))
+        .commit_timeout(commit_timeout(config))
         .sweep_interval(config.container_check_interval)
         .ttl_nodes(config.has_ttl_nodes)
         .skip_acl(config.skips_acl)
@@ -80,6 +79,18 @@ fn sync_limit(config: &Config) -> Duration {
     (config.tick * config.sync_limit).max(Duration::from_secs(1))
 }
 
+/// Returns how long an entry may take while the node names a leader.
+fn commit_timeout(config: &Config) -> Duration {
+    let own = config.members.get(&config.id);
+    if config.protocol == Protocol::Raft && own.is_some_and(|it| it.is_observer) {
+        // Raft's learner still names its leader when it is cut off, so it gets no extra time.
+        sync_limit(config) * 4 / 5
+    } else {
+        // An entry waits for the sync in flight, and then for its own.
+        2 * sync_limit(config)
+    }
+}
+
 /// Returns the time after which a silent leader is replaced.
 ///
 /// A server holds its answers a third of a session's time-out after its last commit. Half of that
@@ -93,9 +104,10 @@ fn silence(config: &Config) -> Duration {
 fn announce_times(config: &Config) {
     tracing::info!(
         "closes its clients' connections within {:?} if it is cut off (syncLimit); unlike \
-         ZooKeeper, it allows a commit on slow disks twice that time, replaces a silent leader \
+         ZooKeeper, it waits {:?} for a commit on slow disks, replaces a silent leader \
          after {}ms, and lets a server catch up for longer than initLimit",
         sync_limit(config),
+        commit_timeout(config),
         silence(config).as_millis(),
     );
 }

@@ -206,11 +206,12 @@ impl ConfigBuilder {
         self
     }
 
-    /// Sets how long a node that is cut off keeps its clients at most, as `syncLimit` does. It then
+    /// Sets how long a node that is cut off keeps its clients, as `syncLimit` does. It then
     /// closes their connections, and they resume their sessions elsewhere.
     ///
     /// A node with sessions proposes an entry after a fifth of this time. The entry has the rest,
-    /// or the [`commit_timeout`](Self::commit_timeout). Default: no limit.
+    /// or the [`commit_timeout`](Self::commit_timeout) while the log has a leader. Both steps wait
+    /// for a tick. Default: no limit.
     pub const fn sync_limit(mut self, limit: Duration) -> Self {
         self.0.sync_limit = limit;
         self

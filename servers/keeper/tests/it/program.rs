@@ -69,19 +69,21 @@ fn options_of_the_jvm_in_the_environment_are_not_dropped() {
 
 #[test]
 fn a_server_of_an_ensemble_says_what_follows_from_its_ticks() {
-    for (lines, limit, silence) in [
+    for (lines, limit, difference) in [
         ("tickTime=2000", "within 10s", "after 666ms"),
         (
             "syncLimit=3\nminSessionTimeout=20000",
             "within 3s",
             "after 1000ms",
         ),
+        ("synod.protocol=zab", "within 5s", "waits 10s"),
+        ("synod.protocol=raft", "within 5s", "waits 4s"),
         ("tickTime=10", "within 1s", "after 250ms"),
     ] {
-        let three = Ensemble::prepare(&["participant"; 3], lines);
+        let three = Ensemble::prepare(&["observer", "participant", "participant"], lines);
         let checked = Outcome::of(program().arg("--check").arg(three.file(0, "zoo.cfg")));
         let text = checked.says(0, limit);
-        assert!(text.contains(silence), "{text}");
+        assert!(text.contains(difference), "{text}");
     }
 }
 

@@ -27,7 +27,8 @@
 //!
 //! With a long T, a node that is cut off would serve old data for long. The sync limit S bounds
 //! that: the node proposes a heartbeat from p + S/5, and closes the connections of all sessions
-//! when an entry has waited for 4S/5. The times of expiry do not depend on S, so nodes may differ.
+//! when an entry has waited for 4S/5, or under a leader for a longer commit time-out. The times of
+//! expiry do not depend on S, so nodes may differ.
 
 use core::time::Duration;
 
