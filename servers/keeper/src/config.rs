@@ -68,6 +68,8 @@ pub struct Config {
     pub(crate) max_connections: Option<usize>,
     /// `None` means no limit.
     pub(crate) max_connections_per_address: Option<usize>,
+    /// `synod.clientMemoryInMb`.
+    pub(crate) client_memory_mib: usize,
     pub(crate) max_frame_bytes: usize,
     pub(crate) container_check_interval: Duration,
     pub(crate) has_ttl_nodes: bool,
@@ -139,6 +141,7 @@ impl Config {
         let tick = settings.time("tickTime", Duration::from_secs(3))?;
         let (min_session_timeout, max_session_timeout) = session_timeouts(&settings, tick)?;
         let protocol = protocol(&settings)?;
+        let client_memory_mib = settings.number("synod.clientMemoryInMb", 32..=1 << 20)?;
         let security = Security::new(&mut settings, &cluster(protocol), ensemble.members.values())?;
         let has_plain_port = ensemble.client_address.is_some();
         let client_address = ensemble
@@ -160,6 +163,7 @@ impl Config {
             max_session_timeout,
             max_connections: settings.limit("maxCnxns", 0)?,
             max_connections_per_address: settings.limit("maxClientCnxns", 60)?,
+            client_memory_mib: client_memory_mib.unwrap_or(256) as usize,
             max_frame_bytes: settings.count("jute.maxbuffer", 0xfffff)? as usize,
             container_check_interval: settings
                 .time("znode.container.checkIntervalMs", Duration::from_secs(60))?,

@@ -1,10 +1,12 @@
 //! The task that moves the bytes of one client between its socket and the machine.
 //!
 //! The task takes output only after it has written the earlier one, and reads only while the
-//! machine has room. So a client that does not read is soon no longer read.
+//! machine has room. The machine counts both buffers against the memory of all clients.
 
+use std::future::poll_fn;
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,7 +17,7 @@ use synod_time::timeout;
 use synod_zookeeper::ConnectionId;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, Semaphore};
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
@@ -29,6 +31,11 @@ const LARGE_READ: usize = 64 << 10;
 
 /// The time in which a client must take the answer to a word, and close the connection.
 const WORD_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The memory for the answers to words, which the machine does not see: 16 MiB.
+static LONG_ANSWERS: Semaphore = Semaphore::const_new(ANSWER_UNITS);
+const ANSWER_UNITS: usize = 2048;
+const ANSWER_UNIT_BYTES: usize = 8 << 10;
 
 /// The time for a handshake of TLS, with the wait for its turn.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -174,7 +181,6 @@ impl<'a, R: AsyncRead + Unpin, W: AsyncWrite + Unpin> Connection<'a, R, W> {
 
     /// Waits for one write, one read or the signal.
     async fn transfer(&mut self, may_read: bool) -> io::Result<()> {
-        self.prepare_input();
         let may_write = self.needs_flush || !self.output.is_empty();
         let write = async {
             let written = self.writer.write_buf(&mut self.output).await?;
@@ -183,11 +189,22 @@ impl<'a, R: AsyncRead + Unpin, W: AsyncWrite + Unpin> Connection<'a, R, W> {
             self.needs_flush = false;
             io::Result::Ok(written)
         };
+        // The buffer fits the recent traffic. The machine does not count an empty one, so an idle
+        // client keeps only a small one.
+        let room = (2 * self.last_read).clamp(SMALL_READ, LARGE_READ);
+        let read = poll_fn(|cx| {
+            self.input.reserve(room);
+            let read = pin!(self.reader.read_buf(&mut self.input)).poll(cx);
+            if self.input.is_empty() && self.input.capacity() > 8 * SMALL_READ {
+                self.input = BytesMut::new();
+            }
+            read
+        });
         let moved = tokio::select! {
             biased;
             written = write, if may_write => written?,
             () = self.client.signal.notified() => 0,
-            read = self.reader.read_buf(&mut self.input), if may_read => {
+            read = read, if may_read => {
                 self.last_read = read?;
                 if self.last_read == 0 {
                     return Err(ErrorKind::UnexpectedEof.into());
@@ -202,17 +219,12 @@ impl<'a, R: AsyncRead + Unpin, W: AsyncWrite + Unpin> Connection<'a, R, W> {
         Ok(())
     }
 
-    /// Fits the buffer to the recent traffic, so that an idle client holds little memory.
-    fn prepare_input(&mut self) {
-        let room = (2 * self.last_read).clamp(SMALL_READ, LARGE_READ);
-        if self.input.is_empty() && self.input.capacity() > 8 * room {
-            self.input = BytesMut::new();
-        }
-        self.input.reserve(room);
-    }
-
     async fn answer(&mut self, word: [u8; 4]) -> io::Result<()> {
         let text = words::answer(word, self.shared).await.unwrap_or_default();
+        // A short answer needs no permit, so probes pass while the readers of lists stall.
+        let units = (text.len() / ANSWER_UNIT_BYTES).min(ANSWER_UNITS);
+        let permits = LONG_ANSWERS.try_acquire_many(units as u32);
+        let _permits = permits.map_err(io::Error::other)?;
         self.writer.write_all(text.as_bytes()).await?;
         self.writer.shutdown().await?;
         // Closing with an unread newline would reset the connection, and might lose the answer.

@@ -38,6 +38,7 @@ pub(crate) fn machine(config: &Config) -> Result<synod_zookeeper::Config, Error>
         .max_connections_per_address(config.max_connections_per_address.unwrap_or(usize::MAX))
         .max_frame_bytes(config.max_frame_bytes.min(REQUEST_BYTES))
         .commit_timeout(commit_timeout(config))
+        .client_memory_bytes(config.client_memory_mib.min(usize::MAX >> 20) << 20)
         .sweep_interval(config.container_check_interval)
         .ttl_nodes(config.has_ttl_nodes)
         .skip_acl(config.skips_acl)

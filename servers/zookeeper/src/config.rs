@@ -27,6 +27,7 @@ pub struct Config {
     pub(crate) max_watches: usize,
     pub(crate) max_pending_bytes: usize,
     pub(crate) connection_buffer_bytes: usize,
+    pub(crate) client_memory_bytes: usize,
     pub(crate) batches_in_flight: usize,
     pub(crate) allows_ttl_nodes: bool,
     pub(crate) skips_acls: bool,
@@ -160,6 +161,7 @@ impl Default for Config {
             max_watches: 1_000_000,
             max_pending_bytes: 16 << 20,
             connection_buffer_bytes: 4 << 20,
+            client_memory_bytes: 256 << 20,
             batches_in_flight: 2,
             allows_ttl_nodes: false,
             skips_acls: false,
@@ -257,11 +259,20 @@ impl ConfigBuilder {
         self
     }
 
-    /// Limits the pending requests and the queued replies of one connection. The node does not read
-    /// from it beyond the limit, or while its replies alone exceed a sixteenth. Events cannot wait,
+    /// Limits the pending requests and the queued replies of one connection. The node takes no
+    /// request beyond the limit, or while the replies alone exceed a sixteenth. Events cannot wait,
     /// so the node closes the connection if they exceed four times the limit. Default: 4 MiB.
     pub const fn connection_buffer_bytes(mut self, limit: usize) -> Self {
         self.0.connection_buffer_bytes = limit;
+        self
+    }
+
+    /// Limits the input, pending requests, output and watches of all connections together, with the
+    /// buffers of the driver. Large requests wait near the limit, and beyond it the node closes the
+    /// connections that hold most. A limit below twice [`max_frame_bytes`](Self::max_frame_bytes)
+    /// is raised to that. Default: 256 MiB.
+    pub const fn client_memory_bytes(mut self, limit: usize) -> Self {
+        self.0.client_memory_bytes = limit;
         self
     }
 
@@ -351,7 +362,7 @@ impl ConfigBuilder {
     ///
     /// [`ConfigError`] for the first setting that is out of range.
     pub fn build(self) -> Result<Config, ConfigError> {
-        let config = self.0;
+        let mut config = self.0;
         let min_timeout = config.min_session_timeout.as_millis();
         let max_timeout = config.max_session_timeout.as_millis();
         // The wire has time-outs as signed 32-bit numbers of milliseconds.
@@ -386,6 +397,7 @@ impl ConfigBuilder {
             ("max_watches", config.max_watches),
             ("max_pending_bytes", config.max_pending_bytes),
             ("connection_buffer_bytes", config.connection_buffer_bytes),
+            ("client_memory_bytes", config.client_memory_bytes),
             ("batches_in_flight", config.batches_in_flight),
         ] {
             check(name, limit as u128, 1, u128::MAX)?;
@@ -403,6 +415,7 @@ impl ConfigBuilder {
                 return Err(ConfigError::UnknownScheme(name.clone()));
             }
         }
+        config.client_memory_bytes = config.client_memory_bytes.max(2 * config.max_frame_bytes);
         Ok(config)
     }
 }

@@ -1,5 +1,6 @@
 //! The machine of one node.
 
+mod budget;
 mod connection;
 mod connections;
 mod effects;
@@ -64,6 +65,7 @@ impl Server {
             next_tick: Instant::START,
             config,
         };
+        server.connections.budget.limit_bytes = server.config.client_memory_bytes;
         server.replace_state(State::default());
         server
     }
@@ -97,13 +99,16 @@ impl Server {
     /// Removes whole frames from `input`, as far as the connection has room. Call
     /// [`transmit`](Self::transmit) afterwards.
     ///
-    /// Returns whether the driver should read more from the socket. If not, it must keep `input`
-    /// and wait for [`Output::Wake`] or [`Output::Close`].
+    /// The driver must keep the rest of `input`. Returns whether it should read more from the
+    /// socket, even during a write. If not, it waits for [`Output::Wake`] or [`Output::Close`].
     pub fn receive(&mut self, id: ConnectionId, input: &mut BytesMut, now: Instant) -> bool {
-        self.take_frames(id, input, now).unwrap_or_else(|reason| {
+        let may_read = self.take_frames(id, input, now).unwrap_or_else(|reason| {
             self.connections.close(id, reason);
             false
-        })
+        });
+        self.connections.budget.proposed_bytes = self.proposer.pending_bytes();
+        self.connections.balance();
+        may_read
     }
 
     fn take_frames(
@@ -117,11 +122,25 @@ impl Server {
         let Some(connection) = self.connections.open.get_mut(&id) else {
             return Ok(false);
         };
-        connection.is_blocked = false;
-        while connection.takes_input(cx.config, proposer) {
+        let budget = &mut self.connections.budget;
+        let has_turn = budget.has_turn(id);
+
+        connection.is_blocked = loop {
+            if !connection.takes_input(cx.config, proposer) {
+                budget.end_wait(connection);
+                // With no input left the driver goes on reading, and notices if the client leaves.
+                break !input.is_empty();
+            }
+            if !has_turn && budget.defer(connection, input, cx) {
+                break true;
+            }
+            budget.end_wait(connection);
             let Some(frame) = take_frame(input, cx.config.max_frame_bytes)? else {
-                return Ok(true);
+                break false;
             };
+
+            connection.account.reserved_bytes = 0;
+            connection.account.consumed_bytes += size_of::<u32>() + frame.len();
             connection.active_at = now;
             connection.traffic.received += 1;
             if let Phase::Accepted(password) = connection.phase {
@@ -132,10 +151,17 @@ impl Server {
                 let watches = &mut self.connections.watches;
                 connection.submit(&frame, self.is_disk_full, proposer, watches, cx)?;
             }
+        };
+        budget.count_input(connection, input);
+
+        // A client with one thread takes no reply until it has written its request. One with
+        // little input may be merely slow, and its pause must not close other connections.
+        let must_read_ahead = connection.is_blocked_by_client(cx.config);
+        if must_read_ahead && input.len() > budget::SMALL_BYTES && budget.is_half_used() {
+            budget.paused.insert(id);
+            return Ok(false);
         }
-        // With no input left the driver goes on reading, and so notices if the client leaves.
-        connection.is_blocked = !input.is_empty();
-        Ok(input.is_empty())
+        Ok(must_read_ahead || !connection.is_blocked)
     }
 
     /// Returns all output of a connection that may be sent now.
@@ -173,6 +199,9 @@ impl Server {
         self.state.apply(index, entry, &mut |state, effect| {
             observer.observe(effect, Context::new(&self.config, state, now));
         })?;
+        self.connections.budget.proposed_bytes = self.proposer.pending_bytes();
+        self.connections.balance();
+
         // A batch that took long has granted a lease that is already old.
         self.keep_lease(now);
         Ok(())
@@ -269,6 +298,7 @@ impl Server {
         }
         self.connections.close_held(self.proposer.lease(), cx);
         self.connections.time_out(&mut self.proposer, cx);
+        self.connections.end_long_waits(now);
         if let Some(leader) = &mut self.leader {
             leader.tick(cx.config, cx.state, &mut self.proposer, now);
         }

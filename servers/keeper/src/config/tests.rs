@@ -152,6 +152,7 @@ fn an_error_names_file_line_value_and_rule() {
         ("clientPortAddress=a:2181", "without a port"),
         ("extendedTypesEnabled=yes", "must be true or false"),
         ("synod.protocol=paxos", "must be zab or raft"),
+        ("synod.clientMemoryInMb=0", "from 32 to 1048576"),
         (
             "maxSessionTimeout=5000",
             "minSessionTimeout (6s) is at most maxSessionTimeout (5s)",

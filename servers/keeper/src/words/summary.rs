@@ -105,6 +105,7 @@ impl Summary {
     /// Returns the numbers for `mntr`, for the admin server and for Prometheus.
     pub(crate) fn figures(&self) -> impl Iterator<Item = (&'static str, Value)> {
         let traffic = &self.statistics.traffic;
+        let client_memory = self.statistics.client_memory_bytes as u64;
         let mut figures = vec![
             ("min_latency", traffic.latency_min.as_millis() as u64),
             ("max_latency", traffic.latency_max.as_millis() as u64),
@@ -119,7 +120,8 @@ impl Summary {
             ("ephemerals_count", self.ephemerals),
             ("approximate_data_size", self.data_bytes),
             ("snap_count", self.report.metrics.snapshots),
-            // ZooKeeper has neither of these two figures.
+            // ZooKeeper has none of these three figures.
+            ("client_memory_bytes", client_memory),
             ("disk_full", self.is_disk_full.into()),
             ("failing_tasks", self.failing_tasks),
             ("uptime", self.uptime.as_millis() as u64),

@@ -68,6 +68,7 @@ pub(crate) fn the_words_have_zookeepers_forms() {
         let mut ours = names(ours, name, separator);
         ours.remove("zk_disk_full");
         ours.remove("zk_failing_tasks");
+        ours.remove("zk_client_memory_bytes");
         let real = names(real, name, separator);
         assert!(
             ours.len() > 2 && ours.is_subset(&real),

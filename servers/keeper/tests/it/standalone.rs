@@ -11,7 +11,7 @@ use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use crate::client::{Client, create, exists, get_data, set_data};
-use crate::support::{call, data, free_port, metric, runtime, until};
+use crate::support::{call, data, free_port, metric, put, runtime, until};
 
 fn config(directory: &TempDir, port: u16, lines: &str) -> Config {
     let directory = directory.path().join("not/yet").display().to_string();
@@ -106,6 +106,63 @@ fn a_client_that_does_not_read_is_not_served_further_and_delays_no_other() {
     for _ in 0..=1000 {
         deaf.receive().unwrap().result.unwrap();
     }
+}
+
+#[test]
+fn a_client_may_send_large_reads_and_then_large_writes_before_it_takes_a_reply() {
+    let server = block_on(TestServer::start()).unwrap();
+    let mut client = Client::connect(server.local_addr()).unwrap();
+    put(&mut client, "/big", vec![0; 900 << 10]);
+
+    // Each direction has more than the buffers of a socket take.
+    for request in [
+        get_data("/big", false),
+        set_data("/big", vec![1; 900 << 10]),
+    ] {
+        for _ in 0..50 {
+            client.send(&request).unwrap();
+        }
+    }
+    for _ in 0..100 {
+        client.receive().unwrap().result.unwrap();
+    }
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn stalled_readers_share_the_configured_memory_and_return_it() {
+    use crate::process::{Ensemble, program};
+
+    let mut ensemble = Ensemble::prepare(
+        &["participant"],
+        "synod.clientMemoryInMb=32\nmaxClientCnxns=0",
+    );
+    let status = format!("/proc/{}/status", ensemble.spawn_by(0, program()));
+    ensemble.wait_until_serving(0);
+    let address = ensemble.addresses[0];
+    let mut ordinary = Client::connect(address).unwrap();
+    put(&mut ordinary, "/big", vec![0; 1_000_000]);
+
+    let mut stalled = Vec::from_iter((0..100).map(|_| Client::connect(address).unwrap()));
+    for client in &mut stalled {
+        for _ in 0..50 {
+            client.send(&get_data("/big", false)).unwrap();
+        }
+    }
+    let used = || metric(address, "client_memory_bytes")?.parse::<u64>().ok();
+    until(|| used().filter(|bytes| *bytes >= 24 << 20));
+    for number in 0..10 {
+        put(&mut ordinary, &format!("/{number}"), "");
+        assert!(until(used) <= 32 << 20);
+    }
+
+    let status = std::fs::read_to_string(status).unwrap();
+    let mut fields = status.split_whitespace().skip_while(|it| *it != "VmHWM:");
+    let peak_kib: u64 = fields.nth(1).unwrap().parse().unwrap();
+    assert!(peak_kib < (32 + 64) << 10, "{peak_kib} KiB");
+
+    drop(stalled);
+    until(|| used().filter(|bytes| *bytes == 0));
 }
 
 #[tokio::test]

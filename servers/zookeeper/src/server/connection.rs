@@ -5,6 +5,7 @@
 //! connection and no later one. Replies and events go into one buffer at the moment of their cause,
 //! so an event precedes every reply that shows the new state.
 
+mod account;
 mod local;
 mod login;
 
@@ -86,6 +87,7 @@ pub(super) struct Connection {
     /// Whether the driver must still be woken for this connection.
     pub(super) needs_wake: bool,
     pub(super) traffic: Traffic,
+    pub(super) account: account::Account,
 }
 
 /// The stages of a connection, in order.
@@ -156,6 +158,7 @@ impl Connection {
             is_blocked: false,
             needs_wake: false,
             traffic: Traffic::default(),
+            account: account::Account::default(),
         }
     }
 
@@ -240,7 +243,7 @@ impl Connection {
             Phase::Connecting { .. } | Phase::Closing(_) => false,
             Phase::Open => {
                 let has_room = self.reply_bytes() < config.output_goal_bytes()
-                    && self.queue_bytes + self.reply_bytes() < config.connection_buffer_bytes;
+                    && self.owed_bytes() < config.connection_buffer_bytes;
                 let may_queue =
                     || !self.has_barrier && proposer.pending_bytes() < config.max_pending_bytes;
                 has_room && (self.queue.is_empty() || may_queue())
@@ -284,6 +287,7 @@ impl Connection {
             refusal
         } else if is_logged {
             proposer.push_request(&self.sender, frame);
+            self.account.logged_bytes += frame.len();
             self.longest_write_bytes = self.longest_write_bytes.max(frame.len());
             Step::Logged
         } else if self.queue.is_empty() {
@@ -292,7 +296,9 @@ impl Connection {
             Step::Decided(self.execute(request, watches, cx)?)
         } else {
             let reply_bytes = self.estimate_reply(&request, frame.len(), cx.state.tree());
-            cost_bytes += reply_bytes.min(cx.config.connection_buffer_bytes);
+            // An estimate may be far too high, and must not close its connection.
+            let share = cx.config.client_memory_bytes / 8;
+            cost_bytes += reply_bytes.min(share.max(cx.config.connection_buffer_bytes));
             Step::Local(request)
         };
         self.queue_bytes += cost_bytes;
@@ -395,6 +401,9 @@ impl Connection {
     fn pop(&mut self) -> Option<Pending> {
         let pending = self.queue.pop_front()?;
         self.queue_bytes -= pending.cost_bytes;
+        if matches!(pending.step, Step::Logged) {
+            self.account.logged_bytes -= pending.cost_bytes - PENDING_BYTES;
+        }
         if self.queue.is_empty() {
             self.longest_write_bytes = 0;
             self.queue.shrink_to(KEPT_REQUESTS);
@@ -424,6 +433,28 @@ impl Connection {
         self.output.len() - self.event_bytes
     }
 
+    /// Returns the cost of the requests that are taken, until the driver has their replies.
+    pub(super) fn owed_bytes(&self) -> usize {
+        self.queue_bytes + self.reply_bytes()
+    }
+
+    /// Returns the memory that closing the connection would free, without its watches.
+    pub(super) fn held_bytes(&self) -> usize {
+        let with_driver = self.account.input_bytes + self.account.sending_bytes;
+        with_driver + self.queue_bytes - self.account.logged_bytes + self.output_bytes()
+    }
+
+    /// Returns the memory of the output. The buffer grows by doubling, and an idle one is small.
+    fn output_bytes(&self) -> usize {
+        self.output.capacity().min(2 * self.output.len())
+    }
+
+    /// Returns whether input waits until the client takes its replies.
+    pub(super) fn is_blocked_by_client(&self, config: &Config) -> bool {
+        let is_sending = self.account.sending_bytes > 0;
+        self.is_blocked && is_sending && self.reply_bytes() >= config.output_goal_bytes()
+    }
+
     /// Returns whether the client waits for anything.
     pub(super) fn is_busy(&self) -> bool {
         !self.queue.is_empty() || !self.output.is_empty()
@@ -437,6 +468,7 @@ impl Connection {
             self.active_at = now;
         }
         self.event_bytes = 0;
+        self.account.sending_bytes = self.output_bytes();
         Some(if self.output.len() <= KEPT_OUTPUT_BYTES {
             self.output.split().freeze()
         } else {

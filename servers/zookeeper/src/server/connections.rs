@@ -1,13 +1,14 @@
 //! The table of this node's connections.
 
 use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
 use alloc::vec::Vec;
 use core::net::{IpAddr, SocketAddr};
 
 use bytes::{Bytes, BytesMut};
 use synod_core::Instant;
 
+use super::budget::{Budget, WAITS_PER_TIMEOUT};
 use super::connection::{Connection, Context, Phase, event};
 use super::lease::Lease;
 use super::proposer::Proposer;
@@ -27,6 +28,7 @@ pub(super) struct Connections {
     pub(super) open: BTreeMap<ConnectionId, Box<Connection>>,
     pub(super) watches: Watches,
     pub(super) timers: Timers,
+    pub(super) budget: Budget,
     /// The connections whose first request waits for a change of the members.
     pub(super) reconfigs: BTreeMap<ConnectionId, Stage>,
     /// Whether a local session has been opened since the last entry of this node.
@@ -79,9 +81,53 @@ impl Connections {
             return;
         };
         if let Err(reason) = step(connection, &mut self.watches) {
-            self.close(id, reason);
-        } else if !core::mem::replace(&mut connection.needs_wake, true) {
-            self.outputs.push_back(Output::Wake(id));
+            return self.close(id, reason);
+        }
+        self.budget.count(connection);
+        wake(connection, &mut self.outputs);
+        self.balance();
+    }
+
+    /// Enforces the budget, and gives the first waiting connection its turn if there is room. That
+    /// connection's `receive` wakes the next one, so the driver serves small requests in between.
+    pub(super) fn balance(&mut self) {
+        self.budget.watch_bytes = self.watches.bytes;
+        if self.budget.used_bytes() > self.budget.limit_bytes {
+            self.close_largest();
+        }
+        if let Some((_, id)) = self.budget.waiting.first()
+            && self.budget.has_room()
+        {
+            let first = self.open.get_mut(id).expect("closing ends a wait");
+            wake(first, &mut self.outputs);
+        }
+    }
+
+    /// Makes room if a client has waited too long for memory, and lets the paused ones try again.
+    pub(super) fn end_long_waits(&mut self, now: Instant) {
+        let first = self.budget.waiting.first();
+        let mut is_overdue = first.is_some_and(|&(due, _)| due <= now) && !self.budget.has_room();
+        for id in core::mem::take(&mut self.budget.paused) {
+            if let Some(connection) = self.open.get_mut(&id) {
+                is_overdue |= connection.active_at + connection.timeout / WAITS_PER_TIMEOUT <= now;
+                wake(connection, &mut self.outputs);
+            }
+        }
+
+        if is_overdue {
+            self.close_largest();
+        }
+        self.balance();
+    }
+
+    /// Closes the connections that hold most, until nothing has to wait. Their sessions stay.
+    fn close_largest(&mut self) {
+        let held = |it: &Connection| it.held_bytes() + self.watches.bytes_of(it.id());
+        let mut holders = BinaryHeap::from_iter(self.open.values().map(|it| (held(it), it.id())));
+        while self.budget.is_half_used()
+            && let Some((held_bytes @ 1.., id)) = holders.pop()
+        {
+            self.close(id, CloseReason::MemoryFull(held_bytes));
         }
     }
 
@@ -122,6 +168,7 @@ impl Connections {
         cx: Context<'_>,
     ) -> Option<Bytes> {
         let connection = self.open.get_mut(&id)?;
+        connection.account.sending_bytes = 0;
         let may_speak = connection.session().is_none()
             || proposer.lease().holds(connection.timeout, cx.now)
             || planted!(cx.config, AnswersWithoutLease);
@@ -141,10 +188,16 @@ impl Connections {
             self.close(id, reason);
         } else {
             connection.needs_wake = false;
-            if connection.is_blocked && connection.takes_input(cx.config, proposer) {
-                self.update(id, |_, _| Ok(()));
+            self.budget.count(connection);
+            // A request that waits for its turn may pass as a small one once the output has left.
+            let may_pass = connection.account.waits_until.is_none() || output.is_some();
+            if connection.is_blocked && may_pass && connection.takes_input(cx.config, proposer)
+                || connection.is_blocked_by_client(cx.config)
+            {
+                wake(connection, &mut self.outputs);
             }
         }
+        self.balance();
         output
     }
 
@@ -208,7 +261,8 @@ impl Connections {
                 timer.silence.heard(connection.active_at);
             }
             // The pings of this client wait behind its request.
-            if self.reconfigs.contains_key(&id) {
+            let awaits_turn = connection.is_some_and(|it| it.account.waits_until.is_some());
+            if awaits_turn || self.reconfigs.contains_key(&id) {
                 timer.silence.heard(cx.now);
             }
             let is_stalled = proposer.lease().stall(timer.timeout, cx.now).is_some();
@@ -250,10 +304,13 @@ impl Connections {
     /// Forgets a connection, and returns whether it was open. Its session and its logged requests
     /// stay.
     pub(super) fn remove(&mut self, id: ConnectionId) -> bool {
-        let Some(connection) = self.open.remove(&id) else {
+        let Some(mut connection) = self.open.remove(&id) else {
             return false;
         };
         self.watches.remove_connection(id);
+        self.budget.watch_bytes = self.watches.bytes;
+        self.budget.buffered_bytes -= connection.account.counted_bytes;
+        self.budget.end_wait(&mut connection);
         self.held.remove(&id);
         self.reconfigs.remove(&id);
         self.past_traffic.add(&connection.traffic);
@@ -310,6 +367,7 @@ impl Connections {
             watched_paths: self.watches.paths(),
             sessions,
             expired_sessions: self.expired_sessions,
+            client_memory_bytes: self.budget.used_bytes(),
         };
         for connection in self.open.values().map(|it| it.info()) {
             statistics.traffic.add(&connection.traffic);
@@ -323,5 +381,11 @@ impl Connections {
         for connection in self.open.values_mut() {
             connection.traffic = Traffic::default();
         }
+    }
+}
+
+fn wake(connection: &mut Connection, outputs: &mut VecDeque<Output>) {
+    if !core::mem::replace(&mut connection.needs_wake, true) {
+        outputs.push_back(Output::Wake(connection.id()));
     }
 }

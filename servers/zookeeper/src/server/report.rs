@@ -100,6 +100,9 @@ pub enum CloseReason {
         /// The limit.
         limit_bytes: usize,
     },
+    /// The node needs memory, and the connection is among the largest holders, with these bytes.
+    #[error("the memory for clients is short, and the connection holds {0} bytes of it")]
+    MemoryFull(usize),
     /// The connection has too many watches.
     #[error("the connection has more than {limit} watches")]
     TooManyWatches {
@@ -138,6 +141,7 @@ impl CloseReason {
             Self::Kerberos => Some("kerberos"),
             Self::AuthRequired => Some("auth_required"),
             Self::NotReading { .. } => Some("not_reading"),
+            Self::MemoryFull(_) => Some("memory_full"),
             Self::TooManyWatches { .. } => Some("too_many_watches"),
             Self::TooManySessions { .. } => Some("too_many_sessions"),
         }
@@ -184,6 +188,8 @@ pub struct Statistics {
     pub sessions: usize,
     /// The sessions of all nodes that have expired since this node has caught up.
     pub expired_sessions: u64,
+    /// The use of [`client_memory_bytes`](crate::ConfigBuilder::client_memory_bytes).
+    pub client_memory_bytes: usize,
 }
 
 /// A connection, as an operator sees it.

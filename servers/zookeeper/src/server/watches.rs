@@ -7,6 +7,10 @@ use alloc::vec::Vec;
 use crate::entry::ConnectionId;
 use crate::wire::{EventType, WatchMode, WatchType};
 
+/// The memory of a watch and that of a watched path, without the text of the path.
+const WATCH_BYTES: usize = 56;
+const PATH_BYTES: usize = 216;
+
 /// The kind of a watch. A connection has at most one watch of each kind on a path.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Kind {
@@ -53,6 +57,8 @@ impl Kind {
 pub(super) struct Watches {
     by_path: [BTreeMap<Arc<str>, BTreeSet<ConnectionId>>; 4],
     by_connection: BTreeMap<ConnectionId, Watched>,
+    /// The memory of both maps.
+    pub(super) bytes: usize,
 }
 
 /// The watches of one connection.
@@ -80,6 +86,11 @@ impl Watches {
         self.by_path.iter().map(BTreeMap::len).sum()
     }
 
+    /// Estimates the memory of a connection's watches, without the paths, which others may share.
+    pub(super) fn bytes_of(&self, id: ConnectionId) -> usize {
+        self.by_connection.get(&id).map_or(0, |it| it.weight) * WATCH_BYTES
+    }
+
     pub(super) fn iter(&self) -> impl Iterator<Item = (&str, ConnectionId)> {
         let paths = self.by_path.iter().flatten();
         paths.flat_map(|(path, watchers)| watchers.iter().map(|&id| (&**path, id)))
@@ -93,6 +104,7 @@ impl Watches {
         let watched = self.by_connection.entry(id).or_default();
         if watched.paths[kind as usize].insert(Arc::clone(&shared)) {
             watched.weight += weight(path);
+            self.bytes += WATCH_BYTES + known.map_or(PATH_BYTES + path.len(), |_| 0);
             by_path.entry(shared).or_default().insert(id);
         }
         watched.weight
@@ -130,9 +142,12 @@ impl Watches {
         };
         let mut watchers = Vec::new();
         for &kind in one_shot {
-            for id in self.by_path[kind as usize].remove(path).unwrap_or_default() {
-                self.remove_from_connection(id, kind, path);
-                watchers.push(id);
+            if let Some(fired) = self.by_path[kind as usize].remove(path) {
+                self.bytes -= fired.len() * WATCH_BYTES + PATH_BYTES + path.len();
+                for id in fired {
+                    self.remove_from_connection(id, kind, path);
+                    watchers.push(id);
+                }
             }
         }
         let persistent = &self.by_path[Kind::Persistent as usize];
@@ -152,9 +167,12 @@ impl Watches {
         let by_path = &mut self.by_path[kind as usize];
         if let Some(watchers) = by_path.get_mut(path)
             && watchers.remove(&id)
-            && watchers.is_empty()
         {
-            by_path.remove(path);
+            self.bytes -= WATCH_BYTES;
+            if watchers.is_empty() {
+                by_path.remove(path);
+                self.bytes -= PATH_BYTES + path.len();
+            }
         }
     }
 

@@ -1,5 +1,6 @@
 //! Stories of servers and clients in virtual time.
 
+mod budget;
 mod cluster;
 mod expiry;
 mod formats;

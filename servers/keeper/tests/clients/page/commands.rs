@@ -17,7 +17,8 @@ const CLASS_PATH: &str = "zookeeper slf4j-simple jackson-annotations jackson-cor
     jetty9-http jetty9-io jetty9-security jetty9-server jetty9-servlet jetty9-util servlet-api";
 
 /// The fields that ZooKeeper lacks.
-const OWN: [&str; 4] = [
+const OWN: [&str; 5] = [
+    "/client_memory_bytes:",
     "/is_cut:",
     "/disk_full:",
     "/failing_tasks:",

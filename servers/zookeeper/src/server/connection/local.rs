@@ -20,7 +20,7 @@ const NO_ZXID: Zxid = Zxid(-1);
 const NAME_BYTES: usize = 128;
 
 /// The assumed length of a reply for which the tree has no cheap estimate.
-const LIST_BYTES: usize = 64 << 10;
+const LIST_BYTES: usize = 32 << 10;
 
 /// The greatest ratio of the length of an event to the length of its path in a setWatches.
 const EVENTS_PER_PATH_BYTE: usize = 8;
@@ -206,11 +206,11 @@ impl Connection {
         )
     }
 
-    /// Estimates the output of a local request that waits for a write.
+    /// Estimates the output of a local request that waits for a write, or for memory.
     ///
     /// A read between two writes cannot wait until the client has room. So the connection counts
     /// its reply in advance, and takes no later write while the budget is used up.
-    pub(super) fn estimate_reply(
+    pub(in crate::server) fn estimate_reply(
         &self,
         request: &Request,
         frame_bytes: usize,

@@ -117,7 +117,7 @@ fn a_watch_beyond_the_limit_closes_the_connection_and_long_paths_count_more() {
 }
 
 #[test]
-fn a_client_that_does_not_read_is_not_read_until_it_does() {
+fn a_client_that_does_not_read_is_not_served_until_it_does() {
     let (mut cluster, client) = with_stalled_client();
     cluster.send(client, iter::repeat_n(get_data("/large", false), 100));
     assert!(!cluster[client].input.is_empty());
