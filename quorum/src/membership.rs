@@ -119,8 +119,8 @@ impl Membership {
         all
     }
 
-    /// Returns the configuration that results from `change`. If the change replaces the voters, the
-    /// new voters decide by majority, and each removed voter becomes a learner.
+    /// Returns the configuration that results from `change`. After [`Change::Voters`], the new
+    /// voters decide by majority. Each removed voter becomes a learner.
     ///
     /// # Errors
     ///
@@ -151,6 +151,12 @@ impl Membership {
                     ));
                 };
                 return Ok(self.with(phases));
+            }
+            Change::Quorums(encoded) => {
+                let invalid = Refusal::Unsupported("bytes that are not a quorum system");
+                let phases = RaftQuorums::decode(encoded).or(Err(invalid))?;
+                let next = self.after(&Change::Voters(phases.members().into()))?;
+                return Ok(next.with(phases));
             }
             _ => return Err(Refusal::Unsupported("this change of the membership")),
         }
@@ -313,6 +319,10 @@ mod tests {
         assert_eq!(refused.to_string(), "n5 must be a learner before it votes");
         for invalid in [&[][..], &[1, 1]] {
             assert!(now.after(&change(invalid)).is_err(), "{invalid:?}");
+        }
+        let unknown = RaftQuorums::majority([NodeId(5)]).unwrap().encode();
+        for invalid in [unknown, Vec::new()] {
+            assert!(now.after(&Change::Quorums(invalid)).is_err());
         }
         let next = now.after(&change(&[4])).unwrap();
         assert_eq!(next.learners(), [1, 2, 3].map(NodeId));

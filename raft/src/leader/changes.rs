@@ -63,6 +63,10 @@ impl Leader {
                 let new = voters::majority(node, new)?;
                 return self.change_quorums(node, new);
             }
+            Change::Quorums(_) => {
+                let new = current.after(change)?.phases().cloned();
+                return self.change_quorums(node, new.expect("the change has set them"));
+            }
             Change::EnterJoint(new) => {
                 voters::joint(node, &self.peers, voters::majority(node, new)?)?.hold()
             }

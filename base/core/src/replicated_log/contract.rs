@@ -286,6 +286,9 @@ pub enum Change {
     LeaveJoint,
     /// Ends a joint configuration with the old voters. The others become learners.
     RevertJoint,
+    /// Replaces the voters and their quorums, for weights or groups. The bytes are those of
+    /// `RaftQuorums::encode` in `synod-quorum`. Only Raft and ZAB support this.
+    Quorums(Vec<u8>),
 }
 
 /// An immediate refusal: the request has had no effect and will have none.

@@ -17,6 +17,8 @@ pub struct NodeReport {
     pub status: Status,
     /// The key of the cluster, once its voters have agreed on it.
     pub cluster: Option<ClusterKey>,
+    /// The configuration at the last applied entry, as encoded by the protocol.
+    pub configuration: Option<bytes::Bytes>,
     /// The counters since the start.
     pub metrics: Metrics,
     /// The latencies since the start.

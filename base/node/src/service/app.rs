@@ -348,6 +348,7 @@ impl<L: ReplicatedLog> Service<'_, L> {
         };
         NodeReport {
             cluster: log.cluster(),
+            configuration: log.describe(status.applied).map(|it| it.config),
             metrics: self.metrics,
             latencies: Latencies {
                 commit: self.requests.commit.histogram.clone(),
