@@ -72,7 +72,7 @@ const LAYERS: &[Layer] = &[
         &["synod-commit", "synod-mysql", "synod-postgres"],
         false,
     ),
-    layer(KEEPER, &[TOP, "synod-zookeeper"], false),
+    layer(KEEPER, &[TOP, "synod-quorum", "synod-zookeeper"], false),
 ];
 
 /// The crate that assembles the others into a server.

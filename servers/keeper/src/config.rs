@@ -5,7 +5,6 @@ mod entry;
 mod jaas;
 mod jvm;
 mod keys;
-mod members;
 mod monitoring;
 mod properties;
 mod security;
@@ -21,10 +20,11 @@ use synod::{NodeId, Protocol};
 
 use self::ensemble::Ensemble;
 pub use self::entry::ConfigError;
-pub(crate) use self::members::{Address, Member};
 pub(crate) use self::monitoring::{HttpPort, Monitoring};
 pub(crate) use self::security::{CtlProtection, Security};
 use self::settings::Settings;
+use crate::list::{groups, participants};
+pub(crate) use crate::member::{Address, Member};
 use crate::small_file;
 
 /// ZooKeeper's four-letter words.
@@ -52,6 +52,7 @@ pub struct Config {
     pub(crate) id: NodeId,
     /// The ensemble, with this server and at least one voter. A standalone server has none.
     pub(crate) members: BTreeMap<NodeId, Member>,
+    pub(crate) dynamic_file: Option<PathBuf>,
     pub(crate) data_dir: PathBuf,
     pub(crate) data_log_dir: PathBuf,
     /// The address of the port without TLS, or else that of the port with TLS.
@@ -133,6 +134,16 @@ impl Config {
         self.has_plain_port && self.security.required_schemes.is_empty()
     }
 
+    /// Returns the servers that found the ensemble: the first participant if it is a quorum alone,
+    /// or else all. Whatever the weights in each file, a founding thus needs that one server. With
+    /// `reconfigEnabled` it needs all, because the weights in a file may be outdated.
+    pub(crate) fn founders(&self) -> Vec<NodeId> {
+        let list = &self.members;
+        let first = participants(list).find(|_| !self.allows_reconfig);
+        let alone = first.filter(|first| groups::is_quorum(list, |id| id == first));
+        alone.map_or_else(|| participants(list).collect(), |first| vec![first])
+    }
+
     fn new(mut settings: Settings) -> Result<Self, ConfigError> {
         ensemble::add_dynamic_file(&mut settings)?;
         let data_dir = settings.path("dataDir")?;
@@ -142,7 +153,7 @@ impl Config {
         let (min_session_timeout, max_session_timeout) = session_timeouts(&settings, tick)?;
         let protocol = protocol(&settings)?;
         let client_memory_mib = settings.number("synod.clientMemoryInMb", 32..=1 << 20)?;
-        let security = Security::new(&mut settings, &cluster(protocol), ensemble.members.values())?;
+        let security = Security::new(&mut settings, &cluster(protocol), &ensemble)?;
         let has_plain_port = ensemble.client_address.is_some();
         let client_address = ensemble
             .client_address
@@ -150,6 +161,7 @@ impl Config {
         let config = Self {
             id: ensemble.id,
             members: ensemble.members,
+            dynamic_file: settings.text("dynamicConfigFile").map(|it| it.value.into()),
             data_log_dir: data_log_dir(&mut settings, &data_dir)?,
             data_dir,
             client_address: client_address.ok_or_else(|| settings.missing("clientPort"))?,

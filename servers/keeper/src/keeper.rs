@@ -192,6 +192,8 @@ async fn serve(shared: &Arc<Shared>, server: &Arc<Server>) -> Result<(), Error> 
         return Err(Error::directory(&shared.config.data_dir, why));
     }
     shared.server.get_or_init(|| Arc::downgrade(server));
+    let listed = Vec::from_iter(shared.config.members.clone());
+    reconfig::expect_calls(&shared.config, server, &listed);
     // The proposer wakes for each batch, so it shares its task with nothing else.
     let mut proposing = JoinSet::new();
     let (shared_copy, server_copy) = (Arc::clone(shared), Arc::clone(server));
@@ -226,7 +228,7 @@ async fn catch_up(shared: &Shared, server: &Server) -> Result<(), Error> {
         {
             tracing::warn!("does not serve clients yet: {}", report::reword(why));
         }
-        ready.is_ok() && members::has_listed_majority(shared, server).await
+        ready.is_ok() && members::is_listed_ensemble(shared, server).await
     })
     .await;
     migration::arrive(shared, server).await?;

@@ -3,8 +3,8 @@
 //! A node dials the members that `zoo.cfg` omits at their stored addresses, because a file may be
 //! outdated. A copy in a smaller ensemble would thus join the original one, and displace its twin.
 
-use std::fs;
 use std::path::PathBuf;
+use std::{fs, io};
 
 use crate::config::Config;
 use crate::error::Error;
@@ -31,6 +31,29 @@ pub(crate) fn store(config: &Config, list: &List) {
     if let Err(why) = fs::write(&path, text) {
         tracing::warn!("cannot write {path:?}: {why}");
     }
+}
+
+/// Replaces the `dynamicConfigFile`, from which probes read the role of their server, unless the
+/// server could not start from `list`. A crash leaves the old lines or the new ones. This blocks.
+pub(crate) fn store_dynamic(config: &Config, mut list: List) -> io::Result<()> {
+    let (Some(path), Some(own)) = (&config.dynamic_file, list.get_mut(&config.id)) else {
+        return Ok(());
+    };
+    // The listed addresses may be those of a proxy, or contradict `clientPort`.
+    own.peer = config.members[&config.id].peer.clone();
+    own.client = config.members[&config.id].client.clone();
+    own.secure = config.members[&config.id].secure.clone();
+    if list::participants(&list).any(|id| id != config.id && list[&id].peer.is_wildcard()) {
+        return Ok(());
+    }
+
+    let path = fs::canonicalize(path)?;
+    // Several servers may share the directory.
+    let staged = path.with_extension(format!("next{}", config.id.0));
+    fs::write(&staged, list::lines(&list) + "\n")?;
+    fs::set_permissions(&staged, path.metadata()?.permissions())?;
+    fs::File::open(&staged)?.sync_all()?;
+    fs::rename(staged, path)
 }
 
 /// Refuses a `zoo.cfg` that describes another ensemble than the recorded one. This blocks.

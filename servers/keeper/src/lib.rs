@@ -13,6 +13,7 @@
 // - `replica` applies entries, and encodes and decodes snapshots outside of the mutex. The first
 //   tree comes through the log (`replica/arrival.rs`), so no operator compares imports.
 // - `members` follows the list of servers, and `last_list` refuses a copy of a directory.
+//   `list/groups.rs` has the quorums of a list.
 // - The export in `migration` replays the log and makes its term ZooKeeper's epoch, so that
 //   ZooKeeper elects an export with all commits.
 // - `tls` reads ZooKeeper's stores. The machine admits a connection before its handshake, and
@@ -28,6 +29,7 @@ mod keeper;
 mod last_list;
 mod list;
 mod listener;
+mod member;
 mod members;
 pub mod migration;
 mod proposer;

@@ -1,10 +1,12 @@
 //! A list of servers, and its text in `/zookeeper/config`.
 
+pub(crate) mod groups;
+
 use std::collections::BTreeMap;
 
 use synod::NodeId;
 
-use crate::config::Member;
+use crate::member::Member;
 
 /// The most lines in a list. Any client may send one, and each line is compared with all others.
 pub(crate) const MAX_SERVERS: usize = 255;
@@ -17,28 +19,31 @@ pub(crate) fn name(NodeId(myid): NodeId) -> String {
     format!("server.{myid}")
 }
 
-/// Parses `server.` lines between commas or newlines. It skips the version that `config` prints.
+/// Parses lines between commas or newlines. It skips the version that `config` prints.
 pub(crate) fn parse(text: &str) -> Result<List, String> {
     let mut list = List::new();
-    for line in items(text).filter(|line| !line.starts_with("version=")) {
+    let lines = items(text).filter(|line| !line.starts_with("version="));
+    let (votes, servers): (Vec<_>, _) = lines.partition(|line| groups::is_key(line));
+    for line in servers {
         let parsed = line.strip_prefix("server.").and_then(|rest| {
             let (id, value) = rest.split_once('=')?;
-            Some((NodeId(id.trim().parse().ok()?), Member::parse_value(value)?))
+            Some((NodeId(id.trim().parse().ok()?), Member::parse(value)?))
         });
-        let form = "must be server.N=HOST:PORT:PORT[:ROLE][;[HOST:]PORT]";
+        let form = "must be server.N=HOST:PORT:PORT[:ROLE][;[[HOST:]PORT][;[HOST:]PORT]]";
         let (id, member) = parsed.ok_or_else(|| broken(line, form))?;
         if list.insert(id, member).is_some() || list.len() > MAX_SERVERS {
             let rule = format!("must be one of at most {MAX_SERVERS} lines with different numbers");
             return Err(broken(line, &rule));
         }
     }
+    groups::read(&mut list, &votes).map_err(|(at, rule)| broken(votes[at], &rule))?;
     Ok(list)
 }
 
 /// Returns a list in the form of `/zookeeper/config`, without the version.
 pub(crate) fn lines(list: &List) -> String {
     let lines = list.iter().map(|(id, it)| format!("{}={it}", name(*id)));
-    Vec::from_iter(lines).join("\n")
+    Vec::from_iter(lines.chain(groups::lines(list))).join("\n")
 }
 
 /// Returns the `myid` of each listed server that is not an observer.

@@ -10,15 +10,16 @@
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use synod::core::{Change, Status};
+use synod::core::{Change, Decode as _, Status};
 use synod::node::Handle;
 use synod::{NodeId, Role, RosterEntry, Server};
 use synod_monitor::Task;
+use synod_quorum::{Membership, RaftQuorums};
 use synod_time::Clock as _;
 use synod_zookeeper::MemberList;
 
 use crate::config::{Address, Config};
-use crate::list::{self, List, name};
+use crate::list::{self, List, groups, name};
 use crate::shared::Shared;
 
 /// The time between two comparisons of the members with the list.
@@ -30,6 +31,8 @@ const ATTEMPT: Duration = Duration::from_secs(5);
 /// The members and the list at one moment, as this server knows them.
 pub(crate) struct Survey {
     status: Status,
+    /// The configuration at the last applied entry.
+    applied: Option<Membership>,
     roster: Vec<RosterEntry>,
     /// The key of the cluster. An import, a restore and a recovery each begin a new one.
     pub(crate) ensemble: u64,
@@ -47,13 +50,15 @@ impl Survey {
     pub(crate) async fn take(shared: &Shared, server: &Server) -> Option<Self> {
         let config = &shared.config;
         let stored = shared.inspect(|machine| machine.state().member_list());
-        let report = server.node().report().await.ok();
-        let (ensemble, status) = report.and_then(|it| Some((it.cluster?.0, it.status)))?;
+        let report = server.node().report().await.ok()?;
+        let ensemble = report.cluster?.0;
+        let applied = report.configuration.map(Membership::decode_all);
         let is_own = config.allows_reconfig && stored.ensemble == ensemble;
         let dynamic = list::parse(&stored.lines).ok();
         let dynamic = dynamic.filter(|it| is_own && !it.is_empty() && !config.members.is_empty());
         let mut survey = Self {
-            status,
+            status: report.status,
+            applied: applied.and_then(Result::ok),
             roster: server.roster(),
             ensemble,
             stored,
@@ -99,7 +104,7 @@ impl Survey {
 
     /// Returns whether the members follow the list, and no later leader can undo that.
     pub(crate) async fn has_settled(&self, shared: &Shared, server: &Server) -> bool {
-        !self.is_changing() && self.has_listed_majority() && self.confirm(shared, server).await
+        !self.is_changing() && self.has_listed_quorum() && self.confirm(shared, server).await
     }
 
     /// Waits briefly until the voters of this survey are committed, and then records them.
@@ -125,7 +130,8 @@ impl Survey {
             Step::Demote(node) if node == self.status.node => 4,
             Step::Demote(node) if runs(node) => 3,
             Step::Demote(_) => 2,
-            Step::Remove(_) => 5,
+            Step::Reweigh => 5,
+            Step::Remove(_) => 6,
         })
     }
 
@@ -136,7 +142,7 @@ impl Survey {
             _ if !leads => false,
             _ if !self.is_dynamic => self.is_plausible(),
             // If the joiners have died, the earlier voters stay, so that a reconfig can list them.
-            Step::Demote(_) | Step::Remove(_) => self.has_listed_majority(),
+            Step::Demote(_) | Step::Reweigh | Step::Remove(_) => self.has_listed_quorum(),
             Step::Add(_) | Step::Promote(_) => true,
         })
     }
@@ -155,8 +161,25 @@ impl Survey {
         texts.join("; ")
     }
 
-    fn has_listed_majority(&self) -> bool {
-        self.list.is_empty() || 2 * self.listed_voters() > list::participants(&self.list).count()
+    fn has_listed_quorum(&self) -> bool {
+        self.list.is_empty() || groups::is_quorum(&self.list, |id| self.voter(&name(*id)).is_some())
+    }
+
+    /// Returns the quorums that `voters` should have. The groups count only if these are a quorum
+    /// of the list, or the first joiner of a new list would decide alone.
+    fn quorums_of(&self, voters: &[NodeId]) -> Option<RaftQuorums> {
+        let node = |id| self.node_among(&name(id), voters);
+        if groups::are_in(&self.list) && groups::is_quorum(&self.list, |id| node(*id).is_some()) {
+            let quorum = groups::quorum(&self.list, node)?.over(voters.iter().copied());
+            return RaftQuorums::same(&quorum.ok()?).ok();
+        }
+        RaftQuorums::majority(voters.iter().copied()).ok()
+    }
+
+    /// Returns whether the applied voters have other groups or weights than the list gives them.
+    fn has_other_quorums(&self) -> bool {
+        let applied = self.applied.as_ref();
+        applied.is_some_and(|it| it.phases() != self.quorums_of(it.voters()).as_ref())
     }
 
     /// Returns the number of listed participants that vote.
@@ -166,8 +189,12 @@ impl Survey {
     }
 
     fn voter(&self, name: &str) -> Option<NodeId> {
+        self.node_among(name, &self.status.voters)
+    }
+
+    fn node_among(&self, name: &str, among: &[NodeId]) -> Option<NodeId> {
         let mut nodes = self.nodes_of(name).map(|it| it.node);
-        nodes.find(|node| self.status.voters.contains(node))
+        nodes.find(|node| among.contains(node))
     }
 
     fn nodes_of(&self, name: &str) -> impl Iterator<Item = &RosterEntry> {
@@ -217,7 +244,7 @@ pub(crate) async fn follow_list(shared: &Shared, server: &Server) -> ! {
             && let Some(survey) = Survey::take(shared, server).await
             && let Some(step) = survey.own_step()
         {
-            let taken = step.take(server.node(), &survey.status).await;
+            let taken = step.take(server.node(), &survey).await;
             taken.map_err(|why| why.to_string())
         } else if !survey.found.is_empty() {
             Err(survey.describe())
@@ -236,10 +263,8 @@ pub(crate) async fn publish_list(shared: &Shared, server: &Server) {
     if let Some(survey) = Survey::take(shared, server).await {
         let stored = list::lines(&shared.members());
         if survey.stored.ensemble != survey.ensemble && stored != list::lines(&survey.list) {
-            tracing::warn!(
-                stored,
-                "replaces the list of an earlier ensemble by that of zoo.cfg"
-            );
+            let what = "replaces the list of an earlier ensemble by that of zoo.cfg";
+            tracing::warn!(stored, "{what}");
         }
         survey.publish(shared);
     }
@@ -267,12 +292,15 @@ pub(crate) async fn recover_on_request(shared: &Shared, server: &Server) -> ! {
     }
 }
 
-/// Returns whether most of the participants in `zoo.cfg` vote in the cluster of this node, or the
-/// file does not count. Otherwise they may be another cluster, as when two servers with their own
-/// data get a common list.
-pub(crate) async fn has_listed_majority(shared: &Shared, server: &Server) -> bool {
-    let survey = Survey::take(shared, server).await;
-    survey.is_some_and(|it| it.is_dynamic || it.has_listed_majority())
+/// Returns whether most of the founders in `zoo.cfg` vote in the cluster of this node, or the file
+/// does not count. Otherwise they may be another cluster, as when two servers with their own data
+/// get a common list. Each of the two may outweigh the other in its own file.
+pub(crate) async fn is_listed_ensemble(shared: &Shared, server: &Server) -> bool {
+    let founders = shared.config.founders();
+    Survey::take(shared, server).await.is_some_and(|it| {
+        let voters = founders.iter().filter_map(|id| it.voter(&name(*id)));
+        it.is_dynamic || founders.is_empty() || 2 * voters.count() > founders.len()
+    })
 }
 
 /// A difference between the list and the members.
@@ -287,6 +315,8 @@ enum Step {
     Add(NodeId),
     Promote(NodeId),
     Demote(NodeId),
+    /// Gives the present voters the groups and weights of the list.
+    Reweigh,
     Remove(NodeId),
 }
 
@@ -322,11 +352,15 @@ fn differences(survey: &Survey) -> Vec<Difference> {
             Seat::Absent
         };
         let loses_vote = survey.is_dynamic && actual == Seat::Participant && listed != actual;
-        let difference = if loses_vote {
-            Some((
-                "votes and is not listed as a participant",
-                Some(Step::Demote(node.node)),
-            ))
+        let successor = survey.node_among(own, &status.learners);
+        let is_lost = actual == Seat::Participant && !node.is_running && successor.is_some();
+        // The exchange by `synod` knows no weights. The successor is promoted after this step.
+        let difference = if loses_vote || is_lost && groups::are_in(list) {
+            let how = "votes, and has lost its disk or is not listed as a participant";
+            Some((how, Some(Step::Demote(node.node))))
+        } else if [listed, actual] == [Seat::Absent; 2] && node.is_running && !survey.is_dynamic {
+            // A StatefulSet gives the old servers the new list only after the new ones serve.
+            Some(("runs and is not listed", Some(Step::Add(node.node))))
         } else {
             // Of two nodes with one name, one is replacing the other.
             compare(node, listed, actual).filter(|_| survey.nodes_of(own).count() == 1)
@@ -337,14 +371,15 @@ fn differences(survey: &Survey) -> Vec<Difference> {
         }));
     }
     let names = list::participants(list).map(name);
-    found.extend(
-        names
-            .filter(|name| survey.nodes_of(name).next().is_none())
-            .map(|name| Difference {
-                text: format!("{name} is listed and not a member: it is down, or has other data"),
-                step: None,
-            }),
-    );
+    let missing = names.filter(|name| survey.nodes_of(name).next().is_none());
+    found.extend(missing.map(|name| Difference {
+        text: format!("{name} is listed and not a member: it is down, or has other data"),
+        step: None,
+    }));
+    found.extend(survey.has_other_quorums().then(|| Difference {
+        text: "the voters have other groups or weights than the list".into(),
+        step: Some(Step::Reweigh),
+    }));
     found
 }
 
@@ -369,17 +404,24 @@ fn compare(node: &RosterEntry, listed: Seat, actual: Seat) -> Option<(&'static s
 }
 
 impl Step {
-    async fn take(self, node: &Handle, seen: &Status) -> Result<(), Box<dyn std::error::Error>> {
-        match self {
-            Self::Add(new) => _ = node.reconfigure_if(seen, Change::AddLearner(new)).await?,
-            Self::Promote(learner) => node.promote(learner, ATTEMPT).await?,
-            Self::Demote(voter) => node.demote(voter, ATTEMPT).await?,
-            Self::Remove(old) => {
-                _ = node
-                    .reconfigure_if(seen, Change::RemoveLearner(old))
-                    .await?
-            }
-        }
+    async fn take(self, node: &Handle, survey: &Survey) -> Result<(), Box<dyn std::error::Error>> {
+        let is_majority = !groups::are_in(&survey.list) && !survey.has_other_quorums();
+        let voters = survey.status.voters.iter().copied();
+        let weigh = |voters: Vec<NodeId>| {
+            let quorums = survey.quorums_of(&voters).ok_or("needs 1 to 64 voters");
+            quorums.map(|it| Change::Quorums(it.encode()))
+        };
+        let change = match self {
+            Self::Add(new) => Change::AddLearner(new),
+            Self::Promote(new) if is_majority => return Ok(node.promote(new, ATTEMPT).await?),
+            Self::Demote(old) if is_majority => return Ok(node.demote(old, ATTEMPT).await?),
+            // The protocol refuses these until a quorum of the new voters has caught up.
+            Self::Promote(new) => weigh(voters.chain([new]).collect())?,
+            Self::Demote(old) => weigh(voters.filter(|it| *it != old).collect())?,
+            Self::Reweigh => weigh(voters.collect())?,
+            Self::Remove(old) => Change::RemoveLearner(old),
+        };
+        node.reconfigure_if(&survey.status, change).await?;
         Ok(())
     }
 }

@@ -13,7 +13,8 @@ use synod_zookeeper::wire::ErrorCode;
 use synod_zookeeper::{MemberList, Reconfig};
 
 use crate::config::{Config, Member};
-use crate::list::{List, MAX_SERVERS, broken, items, lines, name, parse, participants};
+use crate::last_list;
+use crate::list::{List, MAX_SERVERS, broken, groups, items, lines, name, parse, participants};
 use crate::members::{INTERVAL, Survey};
 use crate::shared::Shared;
 
@@ -29,6 +30,7 @@ pub(crate) async fn answer_requests(shared: &Shared, server: &Server) -> ! {
     let config = &shared.config;
     let mut arrivals = BTreeMap::new();
     let mut accepted = Vec::<(Reconfig, String)>::new();
+    let mut saved = None;
     let mut version = 0;
     let mut listed_at = Instant::START;
     loop {
@@ -37,6 +39,20 @@ pub(crate) async fn answer_requests(shared: &Shared, server: &Server) -> ! {
         let Some(survey) = Survey::take(shared, server).await else {
             continue;
         };
+        // A server that does not serve may still be applying earlier lists.
+        if shared.is_serving() && saved.as_ref() != Some(&survey.list) {
+            let is_start = saved.replace(survey.list.clone()).is_none();
+            // At a start, other addresses alone are not news: the file may name tunnels.
+            let role = |(id, it): (&NodeId, &Member)| (*id, it.is_observer, it.group, it.weight);
+            let in_file = config.members.iter().map(role);
+            let is_new = !is_start || in_file.ne(survey.list.iter().map(role));
+            let (config, list) = (config.clone(), survey.list.clone());
+            let store = move || last_list::store_dynamic(&config, list);
+            if is_new && let Ok(Err(why)) = tokio::task::spawn_blocking(store).await {
+                tracing::warn!("cannot write the new list to the dynamicConfigFile: {why}");
+            }
+        }
+
         let now = shared.now();
         if survey.stored.version != version {
             version = survey.stored.version;
@@ -94,12 +110,13 @@ fn reply(shared: &Shared, followed: &MemberList, accepted: &mut Vec<(Reconfig, S
     shared.input(|machine, now| machine.members_followed(followed.version, now));
 }
 
-/// Lets the node link to the servers that `zoo.cfg` lacks. Such a server may know its own host only
-/// as `0.0.0.0`.
-fn expect_calls(config: &Config, server: &Server, servers: &[(NodeId, Member)]) {
+/// Lets the node link to the servers whose hosts `zoo.cfg` lacks. Such a server may know its own
+/// host only as `0.0.0.0`.
+pub(crate) fn expect_calls(config: &Config, server: &Server, servers: &[(NodeId, Member)]) {
     config.security.list_hosts(servers.iter().map(|(_, it)| it));
     for (id, member) in servers {
-        if !config.members.contains_key(id) {
+        let in_file = config.members.get(id);
+        if in_file.is_none_or(|it| it.peer.is_wildcard() && *id != config.id) {
             let listed = server.list_peer(&name(*id), &member.peer.to_string());
             debug_assert!(listed.is_ok(), "the parser has checked the address");
         }
@@ -124,9 +141,9 @@ fn decide(
     let list = next_list(config, request).map_err(|why| Refusal(ErrorCode::BadArguments, why))?;
     let is_silent = |id: &NodeId| !survey.is_running_at(*id, &list[id].peer, config);
     let silent = Vec::from_iter(participants(&list).filter(is_silent));
-    if 2 * silent.len() >= participants(&list).count() {
+    if !groups::is_quorum(&list, |id| !silent.contains(id)) {
         let names = Vec::from_iter(silent.into_iter().map(name)).join(", ");
-        let why = format!("most participants must run on their hosts, and these do not: {names}");
+        let why = format!("a quorum must run on its listed hosts, and these do not: {names}");
         return Err(Refusal(ErrorCode::NewConfigNoQuorum, why));
     }
     Ok(list)
@@ -137,13 +154,16 @@ fn next_list(config: &Config, request: &Reconfig) -> Result<List, String> {
     let earlier = parse(&request.list.lines).unwrap_or_default();
     let mut list = parse(&request.members)?;
     if request.members.is_empty() {
+        if groups::are_in(&earlier) || items(&request.joining).any(groups::is_key) {
+            return Err("a list with groups changes only as a whole, by -members or -file".into());
+        }
         list.clone_from(&earlier);
         for id in items(&request.leaving) {
             let number = id.parse().map_err(|_| broken(id, "must be a myid"))?;
             list.remove(&NodeId(number));
         }
         for (id, member) in parse(&request.joining)? {
-            if member.client.is_none() {
+            if member.client.is_none() && member.secure.is_none() {
                 return Err(broken(&name(id), "must end in ;[HOST:]PORT for clients"));
             }
             list.insert(id, member);
@@ -151,7 +171,7 @@ fn next_list(config: &Config, request: &Reconfig) -> Result<List, String> {
     }
     for (id, member) in list.iter().filter(|(id, it)| earlier.get(id) != Some(it)) {
         let is_shared = list.values().filter(|it| it.peer == member.peer).count() > 1;
-        if is_shared || member.peer.is_wildcard() {
+        if member.lacks_host() || is_shared && !member.peer.is_wildcard() {
             let rule = "must have an address of its own, which the other servers can reach";
             return Err(broken(&name(*id), rule));
         }

@@ -9,7 +9,7 @@ use synod_time::Clock as _;
 use tracing::{debug, error, info, warn};
 
 use crate::config::Config;
-use crate::list::{self, List};
+use crate::list::{self, List, groups};
 use crate::shared::Shared;
 
 /// The time between two looks at whether the server serves.
@@ -42,7 +42,8 @@ const ADVICE: [(&str, &str); 6] = [
 ];
 
 /// The symptoms of a link that fails, and their likely causes here. A message may have several.
-const CAUSES: [(&str, &str); 3] = [
+const CAUSES: [(&str, &str); 4] = [
+    ("at `synod-ctl members replace`", "when it has caught up"),
     (
         "wrong recipient:",
         "it has lost its disk, or is of another ensemble, as after a restore on only some servers:",
@@ -86,14 +87,12 @@ pub(crate) fn log(event: &Event) {
 /// Logs a list that has replaced that of `zoo.cfg`.
 pub(crate) fn new_list(config: &Config, list: &List) {
     let lines = list::lines(list).replace('\n', ",");
-    info!("follows the list in /zookeeper/config, and does not write it to zoo.cfg: {lines}");
+    info!("follows the list in /zookeeper/config: {lines}");
+    let port = config.client_address.port;
     if let Some((listed, own)) = list.get(&config.id).zip(config.members.get(&config.id))
         && (listed.peer.port != own.peer.port
             || listed.peer != own.peer && !own.peer.is_wildcard()
-            || listed
-                .client
-                .as_ref()
-                .is_some_and(|it| it.port != config.client_address.port))
+            || listed.client.iter().any(|it| it.port != port))
     {
         warn!("is listed as {listed}, and keeps its addresses until it restarts with that line");
     }
@@ -102,10 +101,8 @@ pub(crate) fn new_list(config: &Config, list: &List) {
 /// Logs the quotas that are exceeded, which is all that a soft limit does.
 pub(crate) async fn announce_quotas(shared: &Shared) -> ! {
     loop {
-        shared
-            .clock
-            .sleep_until(shared.now() + QUOTA_INTERVAL)
-            .await;
+        let due = shared.now() + QUOTA_INTERVAL;
+        shared.clock.sleep_until(due).await;
         // The clone takes constant time, so the search holds no mutex.
         let tree = shared.inspect(|machine| machine.state().tree().clone());
         for quota in tree.exceeded_quotas() {
@@ -124,13 +121,12 @@ pub(crate) async fn announce_service(shared: &Shared, server: &Server) -> ! {
             Vec::from_iter(nodes.filter_map(|node| node.name))
         };
         let silent = names(&|node| !node.is_running);
-        let voters = Vec::from_iter(list::participants(&shared.members()).map(list::name));
-        let missing = voters.iter().filter(|name| silent.contains(name)).count();
+        let runs = |id: &_| !silent.contains(&list::name(*id));
 
         let service = match server.node().leader() {
             Some(leader) if shared.is_serving() => Ok(leader),
             Some(_) => Err("its writes are overdue: a disk may need more than syncLimit"),
-            None if 2 * missing >= voters.len() => Err("it reaches no quorum"),
+            None if !groups::is_quorum(&shared.members(), runs) => Err("it reaches no quorum"),
             None => Err("no leader is elected yet"),
         };
         // A server that starts has not ceased to serve.

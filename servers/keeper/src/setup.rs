@@ -11,7 +11,7 @@ use synod::{Protocol, Server, ServerBuilder, StartError};
 
 use crate::config::{self, Config, Security};
 use crate::error::Error;
-use crate::list::{name, participants};
+use crate::list::{groups, name};
 use crate::report;
 
 /// The subdirectory of `dataDir` with the log and the snapshots.
@@ -149,15 +149,19 @@ fn protect(mut builder: ServerBuilder, security: &Security) -> ServerBuilder {
     builder.security(peers, operators)
 }
 
-/// All participants must be present and empty to found. An empty majority could not tell a first
+/// All founders must be present and empty to found. An empty majority could not tell a first
 /// start from the loss of its disks while the servers with data are down.
 fn ensemble(cluster: String, config: &Config) -> ServerBuilder {
+    // Several lines may have `0.0.0.0` and one port, so `expect_calls` lists those of the others.
     let members = config.members.iter();
+    let members = members.filter(|(id, it)| **id == config.id || !it.peer.is_wildcard());
     let peers = members.map(|(id, member)| format!("{}={},", name(*id), member.peer));
+    let founders = config.founders().into_iter();
     let builder = Server::named(cluster, name(config.id))
         .peers(String::from_iter(peers))
-        .founders(Vec::from_iter(participants(&config.members).map(name)).join(","))
-        .replace_lost(true);
+        .founders(Vec::from_iter(founders.map(name)).join(","))
+        // The exchange would leave majorities, so `members` replaces a voter that has a weight.
+        .replace_lost(config.allows_reconfig || !groups::are_in(&config.members));
     let own = &config.members[&config.id].peer;
     if !config.listens_on_all_addresses {
         builder

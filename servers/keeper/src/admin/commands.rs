@@ -131,10 +131,8 @@ fn figures(name: &str, shared: &Shared, summary: &Summary) -> Option<Value> {
 
 async fn monitor(summary: Summary) -> Value {
     let summary = summary.with_open_files().await;
-    let mut values = Value::from_iter(summary.figures());
-    values["version"] = VERSION.into();
-    values["server_state"] = summary.mode.into();
-    values
+    let texts = summary.texts().map(|(name, it)| (name, it.into()));
+    Value::from_iter(summary.figures().chain(texts))
 }
 
 /// Any site can make a browser send a GET or a POST, but the POST then has an origin.

@@ -6,16 +6,18 @@ use std::path::Path;
 use synod::NodeId;
 
 use super::entry::{ConfigError, Entry};
-use super::members::{Address, Member};
 use super::properties;
 use super::settings::Settings;
+use crate::list::{List, groups};
+use crate::member::{Address, FORM, Member};
 
 /// The part of a configuration that the lines `server.N` decide.
 pub(super) struct Ensemble {
     pub(super) id: NodeId,
-    pub(super) members: BTreeMap<NodeId, Member>,
+    pub(super) members: List,
     /// The address of the port without TLS.
     pub(super) client_address: Option<Address>,
+    pub(super) secure_address: Option<Address>,
 }
 
 /// A member with the entry that describes it.
@@ -30,34 +32,45 @@ impl Ensemble {
     pub(super) fn new(settings: &mut Settings, data_dir: &Path) -> Result<Self, ConfigError> {
         let lines = lines(settings)?;
         if is_standalone(settings, &lines)? {
-            return Ok(Self {
-                id: NodeId(0),
-                members: BTreeMap::new(),
-                client_address: client_address(settings, lines.values().next())?,
-            });
+            return Self::standalone(settings, lines.values().next());
         }
         let id = my_id(data_dir, &lines)?;
         let mut others = lines.iter().filter(|(other, _)| **other != id);
-        if let Some((_, line)) = others.find(|(_, line)| line.member.peer.is_wildcard()) {
-            let rule = format!(
-                "must have a host that this server, number {}, can reach",
-                id.0
-            );
+        if let Some((_, line)) = others.find(|(_, line)| line.member.lacks_host()) {
+            let NodeId(myid) = id;
+            let rule = format!("must have a host that this server, number {myid}, can reach");
             return Err(line.entry.error(rule));
         }
         check_peer_type(settings, &lines[&id])?;
-        let client_address = client_address(settings, lines.get(&id))?;
         let own = &lines[&id];
-        if client_address.iter().any(|it| own.member.peer.overlaps(it)) {
-            return Err(own
-                .entry
-                .error("must not have the port for clients as its first port"));
+        let mut ensemble = Self::standalone(settings, Some(own))?;
+        let addresses = [&ensemble.client_address, &ensemble.secure_address].into_iter();
+        if addresses.flatten().any(|it| own.member.peer.overlaps(it)) {
+            let rule = "must not have the port for clients as its first port";
+            return Err(own.entry.error(rule));
         }
-        let members = lines.into_iter().map(|(id, line)| (id, line.member));
+
+        ensemble.id = id;
+        ensemble.members = List::from_iter(lines.into_iter().map(|(id, line)| (id, line.member)));
+        let mut votes = settings.with_prefix("group.");
+        votes.extend(settings.with_prefix("weight."));
+        let texts = Vec::from_iter(votes.iter().map(|it| format!("{}={}", it.key, it.value)));
+        groups::read(&mut ensemble.members, &texts).map_err(|(at, rule)| votes[at].error(rule))?;
+        Ok(ensemble)
+    }
+
+    /// Returns a server without members, with its addresses for clients.
+    fn standalone(settings: &Settings, own: Option<&Line>) -> Result<Self, ConfigError> {
+        let plain = client_address(settings, "clientPort", own, |it| it.client.clone())?;
+        let secure = client_address(settings, "secureClientPort", own, |it| it.secure.clone())?;
+        // Before `;;PORT` existed, a line could name the port with TLS only as `;PORT`.
+        let has_key = settings.text("clientPort").is_some();
+        let is_secure = |plain: &Address| secure.iter().any(|it| it.overlaps(plain));
         Ok(Self {
-            id,
-            members: members.collect(),
-            client_address,
+            id: NodeId(0),
+            members: List::new(),
+            client_address: plain.filter(|it| has_key || !is_secure(it)),
+            secure_address: secure,
         })
     }
 }
@@ -67,7 +80,8 @@ pub(super) fn add_dynamic_file(settings: &mut Settings) -> Result<(), ConfigErro
     let Some(pointer) = settings.get("dynamicConfigFile") else {
         return Ok(());
     };
-    if let Some(entry) = settings.with_prefix("server.").first() {
+    let is_dynamic = |entry: &Entry| entry.key.starts_with("server.") || groups::is_key(&entry.key);
+    if let Some(entry) = settings.with_prefix("").into_iter().find(is_dynamic) {
         return Err(entry.error("must be in the dynamicConfigFile, since there is one"));
     }
     let text = properties::read(pointer.value.as_ref());
@@ -75,11 +89,12 @@ pub(super) fn add_dynamic_file(settings: &mut Settings) -> Result<(), ConfigErro
     let mut entries = properties::parse(&pointer.value, &text)?;
     // The output of the command `config` ends with the version, and scripts save it as it is.
     entries.retain(|entry| entry.key != "version");
-    if let Some(entry) = entries.iter().find(|it| !it.key.starts_with("server.")) {
-        return Err(entry.error("is in the dynamicConfigFile, which may have only server.N"));
+    if let Some(entry) = entries.iter().find(|it| !is_dynamic(it)) {
+        let rule = "is in the dynamicConfigFile, which may have only server.N, groups and weights";
+        return Err(entry.error(rule));
     }
     // The server would otherwise start alone, beside its ensemble.
-    if entries.is_empty() {
+    if entries.iter().all(|it| groups::is_key(&it.key)) {
         return Err(pointer.error("names a file without a line server.N"));
     }
     settings.extend(entries);
@@ -91,10 +106,9 @@ fn lines(settings: &mut Settings) -> Result<Lines, ConfigError> {
     for entry in settings.with_prefix("server.") {
         let id = entry.key["server.".len()..].parse().map(NodeId);
         let id = id.map_err(|_| entry.error("must have a number from 0 after `server.`"))?;
-        let member = Member::parse(&entry)?;
-        let twin = lines
-            .values()
-            .find(|other| other.member.peer == member.peer);
+        let member = Member::parse(&entry.value).ok_or_else(|| entry.error(FORM))?;
+        let is_twin = |it: &&Line| it.member.peer == member.peer && !member.peer.is_wildcard();
+        let twin = lines.values().find(is_twin);
         if let Some(other) = lines.get(&id).or(twin) {
             let origin = &other.entry.origin;
             return Err(entry.error(format!("has the number or the address of {origin}")));
@@ -158,18 +172,21 @@ fn check_peer_type(settings: &mut Settings, own: &Line) -> Result<(), ConfigErro
     };
     if is_observer != own.member.is_observer {
         let origin = &own.entry.origin;
-        settings.warn(
-            &entry,
-            &format!("is ignored, because {origin} has the other role"),
-        );
+        let why = format!("is ignored, because {origin} has the other role");
+        settings.warn(&entry, &why);
     }
     Ok(())
 }
 
-/// Returns the address from `clientPort` or from the own line. If both have one, they must agree.
-fn client_address(settings: &Settings, own: Option<&Line>) -> Result<Option<Address>, ConfigError> {
-    let from_keys = address_in_keys(settings, "clientPort")?;
-    let Some((own, from_line)) = own.and_then(|it| Some((it, it.member.client.clone()?))) else {
+/// Returns the address from `key` or from the own line. If both have one, they must agree.
+fn client_address(
+    settings: &Settings,
+    key: &str,
+    own: Option<&Line>,
+    in_line: fn(&Member) -> Option<Address>,
+) -> Result<Option<Address>, ConfigError> {
+    let from_keys = address_in_keys(settings, key)?;
+    let Some((own, from_line)) = own.and_then(|it| Some((it, in_line(&it.member)?))) else {
         return Ok(from_keys);
     };
     let Some(from_keys) = from_keys else {
@@ -179,7 +196,7 @@ fn client_address(settings: &Settings, own: Option<&Line>) -> Result<Option<Addr
     if hosts_agree && from_keys.port == from_line.port {
         return Ok(Some(from_line));
     }
-    let rule = format!("must agree with clientPortAddress and clientPort, which say {from_keys}");
+    let rule = format!("must agree with {key}Address and {key}, which say {from_keys}");
     Err(own.entry.error(rule))
 }
 

@@ -7,7 +7,7 @@ const APPLIED_IN_FILE: &str = "clientPort clientPortAddress dataDir dataLogDir d
     initLimit maxClientCnxns maxSessionTimeout minSessionTimeout peerType quorumListenOnAllIPs \
     reconfigEnabled secureClientPort secureClientPortAddress server.* standaloneEnabled syncLimit \
     synod.ctl.admins synod.ctl.authorities synod.ctl.certificate synod.ctl.key synod.ctl.port \
-    synod.ctl.portAddress synod.clientMemoryInMb synod.protocol tickTime";
+    synod.ctl.portAddress synod.clientMemoryInMb synod.protocol tickTime group.* weight.*";
 
 /// The keys that also take effect as options of the JVM.
 const APPLIED_AS_OPTION: &str = "4lw.commands.whitelist DigestAuthenticationProvider.superDigest \
@@ -42,7 +42,8 @@ const WITHOUT_CONCERN: &str = "admin.* autopurge.* clientPortListenBacklog clien
     netty.* nio.* observer.* observerMaster* pathStats.* preAllocSize quorum.cnxn.* \
     quorumCnxnTimeoutMs request_* serializeLastProcessedZxid.enabled serverCnxnFactory snapCount \
     snapSizeLimitInKb snapshot.* snapshotSizeFactor syncEnabled tcpKeepAlive throttled_op_wait_time \
-    txnLogSizeLimitInKb watchManagerName watcherClean* znode.container.maxPerMinute";
+    txnLogSizeLimitInKb watchManagerName watcherClean* znode.container.maxPerMinute \
+    maxTimeToWaitForEpoch";
 
 /// The keys of features that are absent, and without which the data is as safe as with them.
 const ABSENT: &str =
@@ -80,7 +81,7 @@ const LACKING: [(&str, &str); 3] = [
 ///
 /// # Errors
 ///
-/// The entry asks for a protection or a quorum that this server would not give.
+/// The entry asks for a protection that this server would not give.
 pub(super) fn review(entry: &Entry) -> Result<Option<String>, ConfigError> {
     let key = entry.key.as_str();
     if is_in(ABSENT, key) {
@@ -99,9 +100,6 @@ pub(super) fn review(entry: &Entry) -> Result<Option<String>, ConfigError> {
     }
     if is_in(APPLIED_IN_FILE, key) || is_option(key) || is_without_concern(key) {
         return Ok(None);
-    }
-    if is_in("group.* weight.*", key) {
-        return Err(entry.error("asks for hierarchical quorums, and this server has majorities"));
     }
     if is_security(key) {
         return is_harmless(entry)

@@ -1,8 +1,8 @@
 //! The settings of the admin server and of the metrics.
 
 use super::entry::ConfigError;
-use super::members::Address;
 use super::settings::Settings;
+use crate::member::Address;
 
 /// The settings of the ports for HTTP.
 #[derive(Clone, Debug)]

@@ -9,9 +9,9 @@ use synod::node::tls::{NodeNames, Tls as CtlTls, TlsError, TlsMaterial};
 
 use super::entry::ConfigError;
 use super::jaas::{self, Users};
-use super::members::{Address, Member};
 use super::settings::Settings;
 use super::{Secret, ensemble, properties};
+use crate::member::{Address, Member};
 use crate::tls::{ClientAuth, Peers, Store, Tls, TlsSettings, java_names};
 
 /// The valid settings of security. Clones share the certificates.
@@ -48,20 +48,20 @@ pub(crate) struct CtlProtection {
 }
 
 impl Security {
-    pub(super) fn new<'a>(
+    pub(super) fn new(
         settings: &mut Settings,
         cluster: &str,
-        members: impl ExactSizeIterator<Item = &'a Member>,
+        ensemble: &ensemble::Ensemble,
     ) -> Result<Self, ConfigError> {
-        let secure_address = ensemble::address_in_keys(settings, "secureClientPort")?;
+        let secure_address = ensemble.secure_address.clone();
         let client_auth = client_auth(settings)?;
         let clients = secure_address
             .as_ref()
             .map(|_| tls(settings, "ssl", client_auth));
         let clients = clients.transpose()?;
-        let has_peers = settings.boolean("sslQuorum", false)? && members.len() > 0;
+        let has_peers = settings.boolean("sslQuorum", false)? && !ensemble.members.is_empty();
         let peers = has_peers
-            .then(|| peers(settings, hosts(members)))
+            .then(|| peers(settings, hosts(ensemble.members.values())))
             .transpose()?;
         let users = users(settings)?;
         let mut schemes = vec!["digest", "ip"];

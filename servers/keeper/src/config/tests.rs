@@ -163,11 +163,9 @@ fn an_error_names_file_line_value_and_rule() {
         ("standaloneEnabled=false", "needs at least one line"),
         ("server.x=a:1:2", "must have a number"),
         ("server.1=a:1:2:observer", "needs two participants"),
-        ("server.1=a:1:2;2181;2281", "TLS"),
         ("server.1=a:1:2;2182", "which say 0.0.0.0:2181"),
         ("server1=a:1:2", "must be server.N"),
         ("Server.1=a:1:2", "must be server.N"),
-        ("group.1=1:2:3", "hierarchical quorums"),
         ("dynamicConfigFile=/no/such/file", "cannot be read"),
         (
             "DigestAuthenticationProvider.superDigest=super:plain",
@@ -247,6 +245,9 @@ fn every_form_of_a_server_is_read() {
     };
     for (line, shown) in [
         ("d:1:2", "d:1:2:participant"),
+        ("d:1:2;;3", "d:1:2:participant;;0.0.0.0:3"),
+        ("d:1:2;3;e:4", "d:1:2:participant;0.0.0.0:3;e:4"),
+        ("0.0.0.0:1:2:observer", "0.0.0.0:1:2:observer"),
         ("d:1:2:OBSERVER;", "d:1:2:observer"),
         (
             "10.0.0.4:1:2:participant;3",
@@ -268,6 +269,7 @@ fn every_form_of_a_server_is_read() {
         "d:0:2",
         "d:1:2:3",
         "d:1:2;x",
+        "d:1:2;3;4;5",
         "::1:1:2",
         "tcp://d:1:2",
         "${HOST}:1:2",
@@ -284,6 +286,35 @@ fn every_form_of_a_server_is_read() {
         load("a:2888:2"),
         &["zoo.cfg:3: ", "the address of zoo.cfg:6"],
     );
+}
+
+#[test]
+fn a_quorum_has_most_of_the_weight_in_most_groups() {
+    let site = Site::new();
+    let load = |lines| site.load(&format!("dataDir=DIR\nclientPort=2181\n{THREE}{lines}"));
+    let lines = "server.4=d:1:2\ngroup.1=1\ngroup.2=2\ngroup.3=3:4\nweight.4=2\nweight.5=1";
+    let list = load(lines).unwrap().members;
+    for (ids, expected) in [
+        ([1, 2], true),
+        ([1, 4], true),
+        ([1, 3], false),
+        ([3, 4], false),
+    ] {
+        assert_eq!(groups::is_quorum(&list, |id| ids.contains(&id.0)), expected);
+    }
+    for (lines, rule) in [
+        ("group.1=1:2", "needs server.3 in a group"),
+        ("weight.1=2", "needs server.1 in a group"),
+        ("group.1=1:2:3:4", "listed servers"),
+        ("group.2=3\ngroup.1=1:2:3", "one group each"),
+        ("weight.1=-1\ngroup.1=1:2:3", "weight.ID=N"),
+        (
+            "group.1=1:2:3\nweight.1=0\nweight.2=0\nweight.3=0",
+            "above 0",
+        ),
+    ] {
+        assert_error(load(lines), &["zoo.cfg:6: ", rule]);
+    }
 }
 
 #[test]

@@ -11,7 +11,7 @@ use tracing::{info, warn};
 
 use super::stored::Stored;
 use crate::error::Error;
-use crate::list::{name, participants};
+use crate::list::{groups, name};
 use crate::replica::arrival::{Entry, Import, Offer, Progress};
 use crate::shared::Shared;
 
@@ -29,7 +29,7 @@ pub(crate) async fn arrive(shared: &Shared, server: &Server) -> Result<(), Error
     let config = &shared.config;
     let stored = Stored::open(config)?;
     let own = (config.id, stored.as_ref().map(|it| it.import));
-    let mut listed = Vec::from_iter(participants(&config.members));
+    let mut listed = config.founders();
     listed.extend(config.members.is_empty().then_some(config.id));
     let is_participant = listed.contains(&config.id);
     let mut has_started = false;
@@ -38,7 +38,7 @@ pub(crate) async fn arrive(shared: &Shared, server: &Server) -> Result<(), Error
     let mut report_at = shared.now() + PATIENCE;
     let pause = || shared.clock.sleep_until(shared.now() + PAUSE);
     loop {
-        let Some(progress) = read_progress(server).await else {
+        let Some(mut progress) = read_progress(server).await else {
             // The caller reports the end of the node.
             pause().await;
             continue;
@@ -50,20 +50,23 @@ pub(crate) async fn arrive(shared: &Shared, server: &Server) -> Result<(), Error
             return stored.map_or(Ok(()), |it| confirm(&it, progress.winner));
         }
         has_waited = true;
+        // With groups, a commit of ZooKeeper may be missing from a majority of the imports.
+        let offers = &progress.offers;
+        let imports = |id: &_| offers.iter().any(|it| it.0 == *id && it.1.is_some());
+        let has_quorum = config.members.is_empty() || groups::is_quorum(&config.members, imports);
+        progress.winner = progress.winner.filter(|_| has_quorum);
         if shared.now() >= report_at {
             report_at = shared.now() + PATIENCE;
             let why = obstacle(&progress, &listed);
             warn!("does not serve clients yet: {why}");
         }
+        let is_sender = sender(&progress) == Some(config.id);
         let has_advanced = if is_participant && !has_started {
             has_started = propose(shared, server, &Entry::Start).await;
             has_started
         } else if is_participant && !progress.offers.contains(&own) {
             propose(shared, server, &Entry::Offer(own, listed.clone())).await
-        } else if let Some(stored) = stored
-            .as_ref()
-            .filter(|_| sender(&progress) == Some(config.id))
-        {
+        } else if let Some(stored) = stored.as_ref().filter(|_| is_sender) {
             if encoded.is_empty() {
                 let zxid = stored.import.zxid;
                 info!("sends its import, with the zxid {zxid:#x}, to the ensemble");
@@ -116,7 +119,8 @@ fn obstacle(progress: &Progress, listed: &[NodeId]) -> String {
         let empty = names(|offer| offer.is_some_and(|(_, import)| import.is_none()));
         format!(
             "most participants must have an import, or none of them, and there is none on {empty}; \
-             stop such a server, run `synod-keeper import` there, and start it again"
+             with groups, a quorum must; stop such a server, run `synod-keeper import` there, and \
+             start it again"
         )
     } else {
         format!("each participant must first say whether it has an import; start {silent}")

@@ -35,11 +35,14 @@ impl Summary {
     pub(crate) async fn take(shared: &Shared) -> Option<Self> {
         let status = shared.status().await?;
         let report = report(shared).await?;
+        let config = &shared.config;
+        // ZooKeeper calls a participant that the leader's file lacks a non-voting follower.
+        let is_unlisted = || !config.allows_reconfig && !shared.members().contains_key(&config.id);
         let mode = match status.role {
             _ if shared.is_read_only() => "read-only",
-            _ if shared.config.members.is_empty() => "standalone",
+            _ if config.members.is_empty() => "standalone",
             Role::Leader => "leader",
-            Role::Learner => "observer",
+            Role::Learner if !is_unlisted() || config.members[&config.id].is_observer => "observer",
             _ => "follower",
         };
         let tasks = [&shared.has_renewal_failed, &shared.has_list_failed];
@@ -94,12 +97,22 @@ impl Summary {
     }
 
     pub(super) fn mntr(&self) -> String {
+        let texts = self.texts().map(|(name, it)| format!("zk_{name}\t{it}\n"));
+        let line = |(name, it)| format!("zk_{name}\t{it}\n");
+        texts.chain(self.figures().map(line)).collect()
+    }
+
+    /// Returns the values of `mntr` that are not numbers.
+    pub(crate) fn texts(&self) -> impl Iterator<Item = (&'static str, &'static str)> {
         // Datadog skips the first line.
-        let head = format!("zk_version\t{VERSION}\nzk_server_state\t{}\n", self.mode);
-        let lines = self
-            .figures()
-            .map(|(name, it)| format!("zk_{name}\t{it}\n"));
-        head + &String::from_iter(lines)
+        let texts = [("version", VERSION), ("server_state", self.mode)];
+        // A server serves only in the last phase of ZAB.
+        texts.into_iter().chain(match self.mode {
+            "leader" => Some(("peer_state", "leading - broadcast")),
+            "follower" => Some(("peer_state", "following - broadcast")),
+            "observer" => Some(("peer_state", "observing - broadcast")),
+            _ => None,
+        })
     }
 
     /// Returns the numbers for `mntr`, for the admin server and for Prometheus.

@@ -33,6 +33,13 @@ struct Site {
 impl Site {
     /// Starts the server. `DIR` in the further `lines` stands for its directory.
     fn start(lines: &str) -> Self {
+        Self::start_at(
+            "secureClientPort=0\nsecureClientPortAddress=127.0.0.1",
+            lines,
+        )
+    }
+
+    fn start_at(port: &str, lines: &str) -> Self {
         let root = TempDir::new().unwrap();
         let authority = Holder::authority("authority");
         let write = |name: &str, bytes: &[u8]| fs::write(root.path().join(name), bytes).unwrap();
@@ -45,7 +52,7 @@ impl Site {
         write("trusted", authority.certificate.pem().as_bytes());
         let text = format!(
             "dataDir=DIR\nadmin.enableServer=false\n4lw.commands.whitelist=*\n\
-             secureClientPort=0\nsecureClientPortAddress=127.0.0.1\n\
+             {port}\n\
              ssl.keyStore.location=DIR/own\nssl.trustStore.location=DIR/trusted\n{lines}"
         );
         let text = text.replace("DIR", root.path().to_str().unwrap());
@@ -76,6 +83,22 @@ impl Site {
 fn as_powershell_saves(text: &str) -> Vec<u8> {
     let text = format!("\u{feff}{text}").replace('\n', "\r\n");
     text.encode_utf16().flat_map(u16::to_le_bytes).collect()
+}
+
+#[test]
+fn the_line_of_a_server_can_name_its_only_port_as_one_with_tls() {
+    for end in [
+        ";;127.0.0.1:PORT",
+        ";PORT\nsecureClientPort=PORT\nsecureClientPortAddress=127.0.0.1",
+    ] {
+        let end = end.replace("PORT", &free_port().to_string());
+        let site = Site::start_at(
+            &format!("server.1=127.0.0.1:1:2{end}"),
+            "ssl.clientAuth=none",
+        );
+        assert!(site.who(None).is_some());
+        assert!(Client::connect(site.keeper.local_addr()).is_err());
+    }
 }
 
 #[test]

@@ -98,6 +98,37 @@ fn an_empty_majority_founds_nothing_beside_data_and_the_survivor_recovers_on_req
 }
 
 #[test]
+fn servers_that_each_outweigh_the_other_in_their_own_files_have_one_quorum() {
+    let heavy = |id| format!("group.1=1:2\nweight.{id}=9");
+    let mut ensemble = Ensemble::new(&[1, 2], &heavy(2));
+    waits_and_says(ensemble.config(2), "server.1 at 127.0.0.1");
+    ensemble.start(2);
+    ensemble.settings = heavy(1);
+    ensemble.start(1);
+    put(&mut ensemble.client(1), "/first", "1");
+    ensemble.becomes(2, "follower");
+    assert_eq!(data(&mut ensemble.client(2), "/first"), b"1");
+
+    // The log has the weights of server 1, so server 2 is not a quorum.
+    ensemble.stop(2);
+    ensemble.stop(1);
+    ensemble.settings = heavy(2);
+    waits_and_says(ensemble.config(2), "does not serve clients yet");
+
+    // Nor does its weight let it serve data of its own under the common list.
+    let mut other = Ensemble::new(&[2], "");
+    other.start(2);
+    other.stop(2);
+    other.listed.insert(1, "");
+    other.settings = heavy(2);
+    waits_and_says(other.config(2), "server.1 is listed and not a member");
+
+    // After a `reconfig`, the weights in a file may be outdated.
+    other.settings = heavy(1) + "\nreconfigEnabled=true";
+    waits_and_says(other.config(1), "server.2 at 127.0.0.1");
+}
+
+#[test]
 fn a_copy_in_a_smaller_ensemble_does_not_join_the_original() {
     let mut original = Ensemble::of_three("");
     original.stop(1);

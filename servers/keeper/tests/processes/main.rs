@@ -2,6 +2,7 @@
 //! `cargo test -p synod-keeper --test long_processes`.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
+mod charts;
 #[path = "../../../zookeeper/tests/shared/client.rs"]
 mod client;
 mod ensemble;

@@ -112,6 +112,21 @@ fn a_minority_of_imports_waits_and_then_the_latest_arrives_despite_crashes() {
 }
 
 #[test]
+fn a_majority_of_imports_waits_for_the_server_that_outweighs_it() {
+    let earlier = exported(&["/a"], 1);
+    let mut three = Ensemble::prepare(&["participant"; 3], "group.1=0:1:2\nweight.2=10");
+    import(&three, 0, &earlier);
+    import(&three, 1, &earlier);
+    (0..3).for_each(|server| three.spawn(server));
+    three.wait_for_log(0, "there is none on server.2");
+
+    stop(&mut three, 2);
+    import(&three, 2, &exported(&["/a", "/b"], 1));
+    three.spawn(2);
+    assert_eq!(data(&mut three.client(0), "/b"), [7]);
+}
+
+#[test]
 fn a_server_moves_out_and_in_again_and_no_step_hides_data() {
     let mut one = exported(&["/a"], 1);
     refuses(&one, &["--check"], "has data of ZooKeeper");

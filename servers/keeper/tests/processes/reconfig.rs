@@ -30,7 +30,7 @@ fn operator(ensemble: &Ensemble, id: u64) -> Client {
     client
 }
 
-fn request(joining: &str, leaving: &str, members: &str, version: i64) -> Request {
+pub(crate) fn request(joining: &str, leaving: &str, members: &str, version: i64) -> Request {
     Request::Reconfig {
         joining: joining.into(),
         leaving: leaving.into(),
@@ -137,6 +137,10 @@ fn refusals_have_zookeepers_codes_in_its_order() {
         (request("", "", &absent, -1), NewConfigNoQuorum),
         (request(&moved.join(","), "", "", -1), NewConfigNoQuorum),
         (request("", "3", "", version), NoAuth),
+        (
+            request("server.4=0.0.0.0:1:2:observer;;3", "", "", -1),
+            NoAuth,
+        ),
     ] {
         assert_eq!(anonymous.call(&request).unwrap(), Err(code), "{request:?}");
     }
@@ -266,6 +270,60 @@ fn an_empty_server_on_the_new_host_does_not_count_while_the_old_one_votes() {
     successor.start(2);
     let refused = client.call(&request(&(moved + ";1"), "", "", -1)).unwrap();
     assert_eq!(refused, Err(ErrorCode::NewConfigNoQuorum));
+}
+
+#[test]
+fn an_observer_needs_no_host() {
+    let mut ensemble = Ensemble::new(&[1], &format!("{DYNAMIC}standaloneEnabled=false\n"));
+    ensemble.start(1);
+    let mut client = operator(&ensemble, 1);
+    let observer = line(&ensemble, 2, ":observer").replace("=127.0.0.1", "=0.0.0.0");
+    call(&mut client, &request(&observer, "", "", -1));
+    // Nothing listens at the listed port, so only the observer can dial.
+    ensemble.relocate(2);
+    ensemble.settings += &ensemble
+        .line(2, ":observer")
+        .replace("=127.0.0.1", "=0.0.0.0");
+    ensemble.start(2);
+    assert_eq!(listed(&mut ensemble.client(2)), [1, 2]);
+    call(&mut client, &request("", "2", "", -1));
+    assert_eq!(listed(&mut client), [1]);
+}
+
+#[test]
+fn groups_and_weights_decide_outlast_a_lost_disk_and_go_again() {
+    thread::scope(|scope| {
+        for protocol in ["synod.protocol=zab", "synod.protocol=raft"] {
+            scope.spawn(|| change_the_weights(protocol));
+        }
+    });
+}
+
+fn change_the_weights(protocol: &str) {
+    let mut ensemble = Ensemble::of_three(&format!("{DYNAMIC}{protocol}"));
+    let servers = [1, 2, 3].map(|id| ensemble.line(id, "")).join(",");
+    let groups = "group.1=1\ngroup.2=2:3\nweight.1=0\nweight.2=1\nweight.3=2";
+    let weighted = request("", "", &format!("{servers},{groups}"), -1);
+    let mut client = operator(&ensemble, 3);
+    call(&mut client, &weighted);
+    assert!(list(&mut client).contains(groups));
+    let refused = client.call(&request("", "1", "", -1)).unwrap();
+    assert_eq!(refused, Err(ErrorCode::BadArguments));
+
+    ensemble.empty(2);
+    ensemble.start(2);
+    ensemble.becomes(2, "follower");
+    // The reply to the same list shows that the members follow it again.
+    until(|| client.call(&weighted).unwrap().ok());
+    (1..=3).for_each(|id| ensemble.stop(id));
+    ensemble.start(3);
+    put(&mut ensemble.client(3), "/alone", "1");
+
+    (1..=2).for_each(|id| ensemble.start(id));
+    (1..=2).for_each(|id| ensemble.ready(id));
+    call(&mut operator(&ensemble, 1), &request("", "", &servers, -1));
+    ensemble.crash(3);
+    call(&mut ensemble.client(1), &set_data("/alone", "2"));
 }
 
 #[test]

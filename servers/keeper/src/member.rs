@@ -1,14 +1,12 @@
-//! The lines `server.N=host:port:port[:role][;[host:]port]`.
+//! The lines `server.N=host:port:port[:role][;client[;client with TLS]]`.
 
 use std::fmt;
 use std::net::IpAddr;
 
 use synod::Addresses;
 
-use super::entry::{ConfigError, Entry};
-
-const FORM: &str = "must be HOST:PORT:PORT[:participant|:observer][;[HOST:]PORT], with ports from \
-    1 to 65535 and an IPv6 address in brackets";
+pub(crate) const FORM: &str = "must be HOST:PORT:PORT[:participant|:observer]\
+    [;[[HOST:]PORT][;[HOST:]PORT]], with ports from 1 to 65535 and an IPv6 address in brackets";
 
 /// A server of an ensemble.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -19,6 +17,11 @@ pub(crate) struct Member {
     pub(crate) election_port: u16,
     pub(crate) is_observer: bool,
     pub(crate) client: Option<Address>,
+    /// The address for clients with TLS.
+    pub(crate) secure: Option<Address>,
+    pub(crate) group: Option<u64>,
+    /// The weight of its vote within its group.
+    pub(crate) weight: u32,
 }
 
 /// A host that is not yet resolved, and a port.
@@ -31,29 +34,10 @@ pub(crate) struct Address {
 
 impl Member {
     /// Parses the value of a line. Of several addresses between `|` it takes the first.
-    pub(super) fn parse(entry: &Entry) -> Result<Self, ConfigError> {
-        let mut parts = entry.value.split(';').map(str::trim);
-        let peers = parts.next().unwrap_or_default();
-        let client = parts.next().filter(|part| !part.is_empty());
-        if parts.any(|part| !part.is_empty()) {
-            return Err(entry.error("has a port for TLS; give that as secureClientPort"));
-        }
-        let peer = peers.split('|').next().unwrap_or_default();
-        Self::from_parts(peer, client).ok_or_else(|| entry.error(FORM))
-    }
-
-    /// Parses the value of a line that is not in a file.
-    pub(crate) fn parse_value(value: &str) -> Option<Self> {
-        let entry = Entry {
-            origin: String::new(),
-            key: String::new(),
-            value: value.into(),
-        };
-        Self::parse(&entry).ok()
-    }
-
-    fn from_parts(peer: &str, client: Option<&str>) -> Option<Self> {
-        let (host, rest) = split_host(peer)?;
+    pub(crate) fn parse(value: &str) -> Option<Self> {
+        let value = value.trim_end_matches([';', ' ']);
+        let mut parts = value.splitn(3, ';').map(str::trim);
+        let (host, rest) = split_host(parts.next()?.split('|').next()?)?;
         let rest = rest.to_ascii_lowercase();
         let fields = Vec::from_iter(rest.split(':').map(str::trim));
         let (peer_port, election_port, is_observer) = match fields[..] {
@@ -61,22 +45,31 @@ impl Member {
             [peer, election, "observer"] => (peer, election, true),
             _ => return None,
         };
-        let client = match client {
-            Some(text) => Some(Address::parse(text)?),
-            None => None,
+        let mut optional_address = || match parts.next() {
+            None | Some("") => Some(None),
+            Some(text) => Address::parse(text).map(Some),
         };
         Some(Self {
             peer: Address::new(host, port(peer_port)?)?,
             election_port: port(election_port)?,
             is_observer,
-            client,
+            client: optional_address()?,
+            secure: optional_address()?,
+            group: None,
+            weight: 1,
         })
+    }
+
+    /// Returns whether the other servers need a host that this line does not give. An observer
+    /// calls them, so it needs none.
+    pub(crate) fn lacks_host(&self) -> bool {
+        self.peer.is_wildcard() && !self.is_observer
     }
 }
 
 impl Address {
     /// Returns `None` if `host` is neither a name nor an IP address.
-    pub(super) fn new(host: &str, port: u16) -> Option<Self> {
+    pub(crate) fn new(host: &str, port: u16) -> Option<Self> {
         let host = host.trim();
         let inner = host.strip_prefix('[').and_then(|it| it.strip_suffix(']'));
         let host = Some(inner.unwrap_or(host).into());
@@ -95,7 +88,7 @@ impl Address {
     }
 
     /// Returns whether one machine cannot listen at both addresses.
-    pub(super) fn overlaps(&self, other: &Self) -> bool {
+    pub(crate) fn overlaps(&self, other: &Self) -> bool {
         let is_same_host = self.host == other.host || self.is_wildcard() || other.is_wildcard();
         is_same_host && self.port == other.port
     }
@@ -128,9 +121,9 @@ impl fmt::Display for Member {
             "participant"
         };
         write!(f, "{}:{}:{role}", self.peer, self.election_port)?;
-        self.client
-            .iter()
-            .try_for_each(|client| write!(f, ";{client}"))
+        let text = |it: &Option<Address>| it.as_ref().map(Address::to_string).unwrap_or_default();
+        let clients = format!(";{};{}", text(&self.client), text(&self.secure));
+        f.write_str(clients.trim_end_matches(';'))
     }
 }
 
