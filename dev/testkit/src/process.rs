@@ -92,6 +92,24 @@ impl Outcome {
     }
 }
 
+/// Runs the calling test again in a process of its own, which alone calls `test`. On Linux, that
+/// process aborts if its heap and its stacks exceed `mebibytes`.
+#[track_caller]
+pub fn under_memory_cap(mebibytes: usize, test: impl FnOnce()) {
+    const CHILD: &str = "SYNOD_UNDER_MEMORY_CAP";
+    if std::env::var_os(CHILD).is_some() || !cfg!(target_os = "linux") {
+        return test();
+    }
+
+    let script = format!("ulimit -d {} && exec \"$0\" \"$@\"", mebibytes << 10);
+    let mut command = Command::new("sh");
+    command.env(CHILD, "1").args(["-c", &script]);
+    command.arg(std::env::current_exe().unwrap());
+    // The harness names a thread after its test.
+    command.args(["--exact", std::thread::current().name().unwrap()]);
+    Outcome::of(&mut command).says(0, " 1 passed");
+}
+
 /// Opens a file for the output of a process, which continues after a restart.
 pub fn log_file(path: impl AsRef<Path>) -> File {
     let file = File::options().create(true).append(true).open(path);

@@ -87,7 +87,7 @@ pub enum Limit {
     /// The requests that a node coordinates at a time: 4,096.
     Requests,
     /// The bytes of large values that a node transfers at a time: 16 MiB. Further requests wait,
-    /// and fail after half of their time-out.
+    /// and fail after half of their time-out, or at once if the open requests have 256 MiB.
     BytesInFlight,
     /// The bytes that wait for the disk of a replica: 64 MiB.
     Backlog,

@@ -124,4 +124,16 @@ impl Request {
             wall_micros: 0,
         }
     }
+
+    /// Returns the size of the parts whose length the caller chooses.
+    pub(super) fn bytes(&self) -> usize {
+        let action = match &self.action {
+            Action::Read => 0,
+            Action::Write(value, seen) => value.len() + seen.context.bytes(),
+            Action::Overwrite(value) => value.len(),
+            Action::Delete(seen) => seen.context.bytes(),
+        };
+        let token = self.session.as_ref().map(|(_, token)| token);
+        self.key.len() + action + token.map_or(0, |it| it.read.bytes() + it.written.bytes())
+    }
 }

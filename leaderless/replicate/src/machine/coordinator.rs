@@ -15,9 +15,13 @@ use super::operation::{Operation, Shared};
 use crate::entry::Key;
 use crate::error::{Error, Limit, MAX_KEY_BYTES, MAX_VALUE_BYTES};
 use crate::token::Level;
+use crate::window::SMALL_BYTES;
 
 const MAX_REQUESTS: usize = 4096;
 const MAX_ACTORS: usize = 8192;
+
+/// The size of the open requests beyond which only small ones are admitted.
+const MAX_REQUEST_BYTES: usize = 256 << 20;
 
 /// The time between two looks at all open requests, for time-outs, new links and new layouts.
 const REVIEW_EVERY: Duration = Duration::from_millis(20);
@@ -25,6 +29,7 @@ const REVIEW_EVERY: Duration = Duration::from_millis(20);
 #[derive(Clone, Default, Debug)]
 pub(super) struct Coordinator {
     open: BTreeMap<Ticket, Box<Operation>>,
+    open_bytes: usize,
     review: Instant,
     pub(super) shared: Shared,
 }
@@ -47,6 +52,7 @@ impl Coordinator {
             self.review = now + REVIEW_EVERY;
         }
         operation.ask(node, &mut self.shared);
+        self.open_bytes += operation.request_bytes;
         self.open.insert(ticket, operation);
         self.update(node, ticket, |_, _, _| None);
     }
@@ -113,6 +119,7 @@ impl Coordinator {
             None => return,
         };
         let operation = self.open.remove(&ticket).expect("it was open above");
+        self.open_bytes -= operation.request_bytes;
         let event = operation.end(node, &mut self.shared, outcome);
         // The replicas, this node among them, have answered after their own writes.
         node.outbox.event_now(event);
@@ -141,6 +148,9 @@ impl Coordinator {
         }
         if matches!(request.session, Some((Level::Strong, _))) && !copies.overlap() {
             return Err(Error::Weak);
+        }
+        if request.bytes() > SMALL_BYTES {
+            Limit::BytesInFlight.check(self.open_bytes + request.bytes(), MAX_REQUEST_BYTES)?;
         }
         Ok(Limit::Requests.check(self.open.len() + 1, MAX_REQUESTS)?)
     }

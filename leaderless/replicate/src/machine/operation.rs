@@ -55,6 +55,7 @@ pub(super) struct Operation {
     search: Search,
     /// The size of the largest message that the operation expects.
     needed_bytes: usize,
+    pub(super) request_bytes: usize,
     has_sent_hints: bool,
 }
 
@@ -77,6 +78,7 @@ pub(super) struct Shared {
 
 impl Operation {
     pub(super) fn new(node: &Node, now: Instant, ticket: Ticket, request: Request) -> Self {
+        let request_bytes = request.bytes();
         let key = Key::new(request.key);
         let (level, token) = request.session.unzip();
         let token = token.unwrap_or_default();
@@ -95,6 +97,7 @@ impl Operation {
         };
         Self {
             needed_bytes,
+            request_bytes,
             has_sent_hints: false,
             ticket,
             key,

@@ -2,6 +2,7 @@
 
 use synod_core::ClusterId;
 use synod_replicate::{MAX_KEY_BYTES, MAX_SIBLINGS, MAX_VALUE_BYTES};
+use synod_testkit::process::under_memory_cap;
 use synod_testkit::texts::assert_fails;
 
 use super::*;
@@ -60,6 +61,24 @@ fn requests_beyond_a_limit_are_refused_and_change_nothing() {
         shop.request(1, request).0,
         "asks for 5 copies, and keys have 3",
     );
+}
+
+#[test]
+fn writes_that_wait_for_a_hung_disk_stay_within_the_memory_of_a_node() {
+    under_memory_cap(450, || {
+        let mut shop = Shop::new(3);
+        shop.stuck.push(n(1));
+        let large = || Action::Write(vec![0; MAX_VALUE_BYTES].into(), Seen::default());
+        for key in 0..1000 {
+            shop.call(1, Command::Request(Request::new(key.to_string(), large())));
+        }
+        assert_fails(shop.act(1, "k", large()), "the limit is 268435456");
+        shop.read(1, "k");
+
+        shop.run(ms(2100));
+        shop.free(1);
+        shop.act(1, "k", large()).unwrap();
+    });
 }
 
 #[test]
