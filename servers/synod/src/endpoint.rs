@@ -6,6 +6,7 @@ mod build;
 mod connections;
 mod gate;
 mod listener;
+mod memory;
 mod operations;
 mod reachability;
 mod readiness;

@@ -1,4 +1,4 @@
-//! The limits on the memory that all connections of clients hold together.
+//! The memory of a connection, and the budgets at which long requests and answers wait.
 
 use std::collections::VecDeque;
 use std::io;
@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures::FutureExt as _;
 use futures::channel::oneshot;
 use synod_core::client::{ClientAnswer, ClientResponse};
@@ -18,6 +19,13 @@ const LIMIT: usize = 64 << 20;
 
 /// The unit in which a connection pays for its small requests, beyond the first [`SMALL`] bytes.
 const BLOCK: usize = 4 * SMALL;
+
+/// The memory of an idle connection: its task, its socket and its timers.
+pub(super) const CONNECTION: usize = 6 << 10;
+
+/// The memory of a request beside its frame: its future, and its entries in queues. A watch or an
+/// operation has a second, boxed future.
+pub(super) const FUTURE: usize = 2 << 10;
 
 /// A request must be complete after one to two of these periods, whatever arrives of it.
 const REQUEST_PERIOD: Duration = Duration::from_secs(30);
@@ -44,6 +52,8 @@ pub(super) struct Account<'a> {
     /// The bytes of the requests under way that have no share of their own.
     small: usize,
     blocks: Vec<Share>,
+    /// The memory of all requests under way.
+    under_way: usize,
     /// Whether the connection is not read until one of these requests has its response.
     is_paused: bool,
     unsent: Option<Share>,
@@ -59,6 +69,7 @@ impl<'a> Account<'a> {
             unfinished: None,
             small: 0,
             blocks: Vec::new(),
+            under_way: 0,
             is_paused: false,
             unsent: None,
             deadline: Watchdog::with_period(runtime, REQUEST_PERIOD),
@@ -82,28 +93,42 @@ impl<'a> Account<'a> {
             }
             self.blocks.push(self.budgets.requests.charge(BLOCK));
         }
-        let request = framed.poll_next_admitted(cx, |cx, bytes| {
+        let mut frame = ready!(framed.poll_frame(cx, |cx, bytes| {
             let requests = &self.budgets.requests;
             let awaited = self.awaited.get_or_insert_with(|| requests.reserve(bytes));
             self.unfinished = ready!(awaited.poll_unpin(cx)).ok();
             self.awaited = None;
             Poll::Ready(())
-        });
-        request.map_ok(|request| {
-            let share = self.unfinished.take();
-            let ticket = Ticket {
-                small: if share.is_some() { 0 } else { framed.last_len },
-                is_recent: matches!(request, Request::Call(Call::Recent(_))),
-                _share: share,
-            };
-            self.small += ticket.small;
-            (request, ticket)
-        })
+        }))?;
+
+        let share = self.unfinished.take();
+        let len = frame.len();
+        if share.is_none() {
+            // A short request that waits would otherwise keep the buffer of a whole read.
+            frame = Bytes::copy_from_slice(&frame);
+        }
+        let request = Framed::decode(frame)?;
+        let is_boxed = !matches!(request, Request::Call(Call::Session(_)));
+        let ticket = Ticket {
+            small: if share.is_some() { 0 } else { len },
+            held: len + if is_boxed { 2 * FUTURE } else { FUTURE },
+            is_recent: matches!(request, Request::Call(Call::Recent(_))),
+            _share: share,
+        };
+        self.small += ticket.small;
+        self.under_way += ticket.held;
+        Poll::Ready(Ok((request, ticket)))
+    }
+
+    /// Returns all memory of the connection, within the budgets or not.
+    pub(super) fn held(&self, framed: &Framed) -> usize {
+        CONNECTION + self.under_way + framed.held()
     }
 
     /// Returns the memory of an answered request to the budget.
     pub(super) fn release(&mut self, cx: &Context<'_>, ticket: Ticket) {
         self.small -= ticket.small;
+        self.under_way -= ticket.held;
         self.blocks.truncate(self.needed_blocks());
         if std::mem::take(&mut self.is_paused) {
             cx.waker().wake_by_ref();
@@ -126,14 +151,12 @@ impl<'a> Account<'a> {
     ///
     /// A request has timed out, or the connection is slow while a budget is exhausted.
     pub(super) fn check(&mut self, cx: &mut Context<'_>, framed: &Framed) -> io::Result<bool> {
-        let Budgets {
-            requests,
-            responses,
-        } = self.budgets;
-        if framed.unsent() <= SMALL {
+        let requests = &self.budgets.requests;
+        let responses = &self.budgets.responses;
+        if framed.output_size <= SMALL {
             self.unsent = None;
-        } else if framed.unsent() > self.unsent.as_ref().map_or(0, |share| share.bytes) {
-            self.unsent = Some(responses.charge(framed.unsent()));
+        } else if framed.output_size > self.unsent.as_ref().map_or(0, |share| share.bytes) {
+            self.unsent = Some(responses.charge(framed.output_size));
         }
         // The position of a request stays the same until it is complete, so a trickle is no progress.
         self.deadline.check(cx, framed.awaited_frame())?;
@@ -152,6 +175,8 @@ impl<'a> Account<'a> {
 pub(super) struct Ticket {
     /// The bytes of the request, unless it has a share.
     small: usize,
+    /// The bytes of the request and of its futures.
+    held: usize,
     is_recent: bool,
     _share: Option<Share>,
 }

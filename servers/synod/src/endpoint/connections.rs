@@ -8,6 +8,7 @@ use futures::channel::mpsc::{UnboundedReceiver, UnboundedSender, unbounded};
 use futures::future::{AbortHandle, abortable};
 use futures::{FutureExt as _, StreamExt as _};
 
+use super::budget::CONNECTION;
 use crate::runtime::lock;
 
 /// The most connections, however many files the process may open.
@@ -15,14 +16,14 @@ const MAX_CONNECTIONS: usize = 20_000;
 
 /// Returns the most clients that a server has at the same time: half the number of files that the process may open
 /// (`ulimit -n`). The other half is for the log and for the connections between nodes.
-pub(super) fn limit() -> usize {
+pub(super) fn limit(memory: usize) -> usize {
+    // Idle connections leave half of the memory, or any request would close its connection.
+    let most = MAX_CONNECTIONS.min(memory / 2 / CONNECTION);
     #[cfg(unix)]
     if let Some(files) = rustix::process::getrlimit(rustix::process::Resource::Nofile).current {
-        return usize::try_from(files / 2)
-            .unwrap_or(usize::MAX)
-            .clamp(1, MAX_CONNECTIONS);
+        return usize::try_from(files / 2).map_or(most, |half| half.clamp(1, most));
     }
-    MAX_CONNECTIONS
+    most
 }
 
 /// The time since which all requests of a connection are answered.
@@ -30,7 +31,7 @@ type IdleSince = Arc<Mutex<Option<Instant>>>;
 
 /// The registration of a connection, which ends when it is dropped.
 pub(super) struct Activity {
-    id: u64,
+    pub(super) id: u64,
     idle_since: IdleSince,
     end: UnboundedSender<u64>,
 }
@@ -124,6 +125,11 @@ mod tests {
             activity.set_busy(is_busy);
             std::future::pending().map(|()| drop(activity))
         }));
+    }
+
+    #[test]
+    fn idle_connections_cannot_fill_the_memory() {
+        assert_eq!(limit(20 * CONNECTION), 10);
     }
 
     #[tokio::test]

@@ -2,8 +2,8 @@
 
 use std::future::poll_fn;
 use std::io;
-use std::sync::Arc;
-use std::task::Poll;
+use std::sync::{Arc, Mutex};
+use std::task::{Poll, ready};
 use std::time::{Duration, Instant};
 
 use futures::future::FusedFuture as _;
@@ -17,6 +17,7 @@ use synod_node::stream::{BoxStream, Network};
 use super::Endpoint;
 use super::budget::{Account, Budgets};
 use super::connections::{Activity, Connections, limit};
+use super::memory::{Memory, Usage};
 use super::reads::{Reads, redirects};
 use crate::rights::Access;
 use crate::runtime::lock;
@@ -35,6 +36,7 @@ const HANDSHAKE: Duration = Duration::from_secs(5);
 struct Port {
     access: Access,
     budgets: Budgets,
+    memory: Mutex<Memory>,
     endpoint: Arc<Endpoint>,
 }
 
@@ -43,11 +45,12 @@ pub(crate) async fn accept(network: Box<dyn Network>, access: Access, endpoint: 
     let port = Arc::new(Port {
         access,
         budgets: Budgets::default(),
+        memory: Mutex::default(),
         endpoint,
     });
     let runtime = &port.endpoint.runtime;
-    let mut connections = Connections::new(limit());
-    let task = Task::start("client_listener", port.endpoint.node.node().0);
+    let mut connections = Connections::new(limit(port.endpoint.client_memory));
+    let task = Arc::new(Task::start("client_listener", port.endpoint.node.node().0));
     loop {
         let accepted = network.accept().await;
         task.attempted(runtime.now(), &accepted);
@@ -58,9 +61,14 @@ pub(crate) async fn accept(network: Box<dyn Network>, access: Access, endpoint: 
         };
         if connections.make_room().await {
             let port = Arc::clone(&port);
+            let task = Arc::clone(&task);
             runtime.spawn(connections.add(|activity| async move {
                 if let Err(error) = serve(incoming.stream, &port, &activity).await {
-                    tracing::debug!(target: "synod", "client at {}: {error}", incoming.remote);
+                    let why = format!("client at {}: {error}", incoming.remote);
+                    tracing::debug!(target: "synod", "{why}");
+                    if error.kind() == io::ErrorKind::OutOfMemory {
+                        task.incident(port.endpoint.runtime.now(), "client_memory", why);
+                    }
                 }
             }));
         } else {
@@ -75,26 +83,26 @@ pub(crate) async fn accept(network: Box<dyn Network>, access: Access, endpoint: 
 
 /// Serves a connection until it ends, a request is malformed or a backup is sent.
 async fn serve(stream: BoxStream, port: &Port, activity: &Activity) -> io::Result<()> {
-    let Port {
-        access,
-        budgets,
-        endpoint,
-    } = port;
+    let access = &port.access;
+    let endpoint = &port.endpoint;
     let secured = endpoint
         .runtime
         .timeout_io(HANDSHAKE, access.security.accept(stream))
         .await?;
     let grant = access.grant(&*secured.identity);
     let node = endpoint.node.node();
+    // Declared first, so that the memory counts until it is freed.
+    let mut usage = Usage::new(&port.memory, endpoint.client_memory, activity.id);
     let mut framed = Framed::new(secured.stream);
     let mut reads = Reads::new(endpoint);
     let mut under_way = FuturesUnordered::new();
     let mut watchdog = Watchdog::new(&endpoint.runtime);
-    let mut account = Account::new(budgets, &endpoint.runtime);
+    let mut account = Account::new(&port.budgets, &endpoint.runtime);
     // The rights of a connection end with it. In the last part of its age, it ends when it is idle.
     let max_age = access.security.max_connection_age();
     let mut aging = max_age.map(|age| endpoint.runtime.sleep(age - age / 16).boxed().fuse());
     let backup = poll_fn(|cx| {
+        ready!(usage.poll_hold(cx, account.held(&framed)))?;
         let now = Instant::now();
         let is_saturated = lock(&endpoint.gate.engine.queries).is_saturated();
         let mut room = if framed.has_room() {
@@ -162,13 +170,15 @@ async fn serve(stream: BoxStream, port: &Port, activity: &Activity) -> io::Resul
         if has_more && framed.has_room() {
             cx.waker().wake_by_ref();
         }
+        ready!(usage.poll_hold(cx, account.held(&framed)))?;
         Poll::Pending
     });
     let level = match max_age {
         Some(age) => endpoint.runtime.timeout_io(age, backup).await?,
         None => backup.await?,
     };
-    drop(account);
+    // The node limits backups. Other connections must not wait for this one to end.
+    drop((account, usage));
     activity.set_busy(true);
     Box::pin(super::backup::send(framed, endpoint, level)).await
 }

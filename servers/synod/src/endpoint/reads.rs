@@ -1,12 +1,12 @@
 //! Keep-alives and redirects for the calls of a connection, while queries are slow.
 
+use std::collections::BTreeMap;
 use std::task::Context;
 use std::time::Instant;
 
 use futures::FutureExt as _;
 use futures::future::{AbortHandle, Abortable, BoxFuture};
 use synod_core::client::ClientAnswer;
-use synod_core::machine::QueueMap;
 
 use super::Endpoint;
 use crate::runtime::lock;
@@ -15,7 +15,8 @@ use crate::wire::{Call, KeepAlive, Request, Response, SLOW_QUERY};
 /// The reads under way on a connection. They share one timer, so that short ones stay cheap.
 pub(super) struct Reads<'a> {
     endpoint: &'a Endpoint,
-    open: QueueMap<u64, Read>,
+    /// Not a `QueueMap`, whose spare slots would keep 100 KiB in an idle connection.
+    open: BTreeMap<u64, Read>,
     last: u64,
     alarm: Option<BoxFuture<'a, ()>>,
 }
@@ -31,7 +32,7 @@ impl<'a> Reads<'a> {
     pub(super) fn new(endpoint: &'a Endpoint) -> Self {
         Self {
             endpoint,
-            open: QueueMap::default(),
+            open: BTreeMap::new(),
             last: 0,
             alarm: None,
         }

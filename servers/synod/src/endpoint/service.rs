@@ -27,6 +27,8 @@ pub(crate) struct Endpoint {
     pub(crate) runtime: Runtime,
     pub(crate) operations: Operations,
     pub(crate) gate: Gate,
+    /// The most bytes that all connections of clients hold.
+    pub(crate) client_memory: usize,
     /// The outcome of the node, once it has ended.
     pub(crate) outcome: OnceLock<Result<(), NodeError>>,
 }
@@ -89,6 +91,10 @@ impl Endpoint {
             response.answer,
             ClientAnswer::Applied { .. } | ClientAnswer::Read { .. }
         );
+        // No limit counts an answer while it waits here, and the client can repeat a query.
+        if matches!(response.answer, ClientAnswer::Read { .. }) && self.gate.engine.is_unchecked() {
+            response.answer = ClientAnswer::Busy;
+        }
         if has_result && !self.operations.readiness.may_answer().await {
             response.answer = ClientAnswer::Unknown;
         }
@@ -164,7 +170,7 @@ impl Endpoint {
                 let Ok(ReadResponse { response, index }) = read.await else {
                     return ClientAnswer::NotLeader;
                 };
-                if !self.operations.readiness.may_answer().await || engine.isolations() != before {
+                if engine.is_unchecked() || engine.is_isolated() || engine.isolations() != before {
                     return ClientAnswer::NotLeader;
                 }
                 if asked.unless.is_none_or(|known| known != digest(&response)) {
@@ -221,9 +227,19 @@ fn fit_frame(mut to_send: ClientResponse) -> ClientResponse {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::endpoint::budget::FUTURE;
 
     fn future_size<T, A, F>(_: fn(&'static T, A) -> F) -> usize {
         size_of::<F>()
+    }
+
+    #[test]
+    fn futures_fit_into_the_memory_that_is_counted_for_them() {
+        let outer = future_size(Endpoint::answer);
+        // A read also has entries in the queues of its connection.
+        assert!(outer + 512 <= FUTURE, "{outer}");
+        assert!(future_size(Endpoint::read_recent) <= FUTURE);
+        assert!(outer + future_size(Operations::answer) <= 2 * FUTURE);
     }
 
     #[test]

@@ -53,6 +53,7 @@ pub(super) struct Settings {
     /// The names of the first voters, unless these are all peers.
     pub(super) founders: Option<String>,
     pub(super) replaces_lost: bool,
+    pub(super) client_memory: usize,
     pub(super) engine: Options,
     pub(super) observer: Option<Observer>,
     pub(super) node: synod_node::ConfigBuilder,
@@ -84,6 +85,7 @@ impl ServerBuilder {
             is_founder_optional: false,
             founders: None,
             replaces_lost: false,
+            client_memory: 256 << 20,
             engine: Options {
                 verify_every: Some(Duration::from_secs(60)),
                 ..Options::default()
@@ -249,6 +251,17 @@ impl ServerBuilder {
     /// operator, once it has caught up. The leader decides, so set it on all nodes. Default: `false`.
     pub fn replace_lost(mut self, is_automatic: bool) -> Self {
         self.settings.replaces_lost = is_automatic;
+        self
+    }
+
+    /// Limits the memory of all connections of clients together: their requests, watches, responses
+    /// and buffers. Beyond it, the server closes the connection that holds most, whose client keeps
+    /// its sessions. At least 16 MiB. Default: 256 MiB.
+    ///
+    /// A connection counts 6 KiB, and a watch 4 KiB. Long requests and long answers wait only at
+    /// 64 MiB each, so leave room for these if clients use them.
+    pub const fn client_memory(mut self, limit_bytes: usize) -> Self {
+        self.settings.client_memory = limit_bytes;
         self
     }
 

@@ -214,6 +214,7 @@ impl Start {
             node: handle,
             runtime: runtime.clone(),
             gate,
+            client_memory: settings.client_memory,
             outcome: OnceLock::new(),
         });
         let accept = clients

@@ -21,6 +21,11 @@ pub(super) fn check(settings: &Settings, release: Release) -> Result<Setup, Star
             "is not set; give each node a directory of its own",
         ));
     }
+    // The longest request and the longest response must fit.
+    if settings.client_memory < 16 << 20 {
+        let why = format!("{} bytes must be at least 16 MiB", settings.client_memory);
+        return Err(StartError::setting("client_memory", why));
+    }
     #[cfg(feature = "tls")]
     if settings.tls.is_some() && settings.security.is_some() {
         return Err(StartError::setting(

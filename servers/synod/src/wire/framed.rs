@@ -17,8 +17,8 @@ const MAX_FRAME: usize = 4 << 20;
 /// The longest command, query or result in a frame, in bytes.
 pub(crate) const MAX_PAYLOAD: usize = MAX_FRAME - 128;
 
-/// The bytes of the first read. An idle connection stays small.
-const FIRST_READ: usize = 1 << 10;
+/// The size from which an empty output buffer is freed. An idle connection stays small.
+const KEPT_OUTPUT: usize = 1 << 10;
 
 /// The most bytes of a read into the shared buffer. A frame that is incomplete with this many bytes
 /// is long, and gets a buffer of its own.
@@ -30,16 +30,15 @@ const MAX_UNSENT: usize = 256 << 10;
 /// A stream with buffers for both directions.
 pub(crate) struct Framed {
     stream: BoxStream,
-    /// The target of reads, which must be initialised memory.
-    scratch: Vec<u8>,
-    input: BytesMut,
+    /// The rest of the last read, in a buffer of less than twice [`SMALL`] bytes.
+    input: Bytes,
     /// The buffer of a long frame, and the number of its bytes that have arrived.
     long: Option<(Vec<u8>, usize)>,
     /// Whether the last poll for a message has ended at the stream.
     awaits_input: bool,
-    /// The length of the last complete frame.
-    pub(crate) last_len: usize,
     output: BytesMut,
+    /// The size of the buffer of `output`, which keeps its sent bytes until all are sent.
+    pub(crate) output_size: usize,
     received: u64,
     sent: u64,
 }
@@ -48,12 +47,11 @@ impl Framed {
     pub(crate) fn new(stream: BoxStream) -> Self {
         Self {
             stream,
-            scratch: vec![0; FIRST_READ],
-            input: BytesMut::new(),
+            input: Bytes::new(),
             long: None,
             awaits_input: false,
-            last_len: 0,
             output: BytesMut::new(),
+            output_size: 0,
             received: 0,
             sent: 0,
         }
@@ -76,46 +74,52 @@ impl Framed {
 
     /// Returns the next message. The end of the stream is an error.
     pub(crate) fn poll_next<T: Decode>(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<T>> {
-        self.poll_next_admitted(cx, |_, _| Poll::Ready(()))
+        let frame = self.poll_frame(cx, |_, _| Poll::Ready(()))?;
+        frame.map(Self::decode)
     }
 
-    /// Returns the next message. A long frame is allocated and read only after `admit` has accepted
+    /// Returns the next frame. A long frame is allocated and read only after `admit` has accepted
     /// its length.
-    pub(crate) fn poll_next_admitted<T: Decode>(
+    pub(crate) fn poll_frame(
         &mut self,
         cx: &mut Context<'_>,
         mut admit: impl FnMut(&mut Context<'_>, usize) -> Poll<()>,
-    ) -> Poll<io::Result<T>> {
-        let mut frame = loop {
+    ) -> Poll<io::Result<Bytes>> {
+        loop {
             self.awaits_input = false;
             if let Some((frame, _)) = self.long.take_if(|(frame, filled)| *filled == frame.len()) {
-                break Bytes::from(frame);
+                return Poll::Ready(Ok(frame.into()));
             }
             match frame_len(&self.input, MAX_FRAME).map_err(malformed)? {
                 Some(total) if total <= self.input.len() => {
-                    break self.input.split_to(total).freeze();
+                    return Poll::Ready(Ok(self.input.split_to(total)));
                 }
                 Some(total) if self.input.len() >= SMALL => {
                     ready!(admit(cx, total));
                     let mut frame = vec![0; total];
                     frame[..self.input.len()].copy_from_slice(&self.input);
                     self.long = Some((frame, self.input.len()));
-                    self.input.clear();
+                    self.input = Bytes::new();
                 }
                 Some(_) | None => ready!(self.poll_read(cx))?,
             }
-        };
-        self.last_len = frame.len();
+        }
+    }
+
+    /// Returns the message in a frame.
+    pub(crate) fn decode<T: Decode>(mut frame: Bytes) -> io::Result<T> {
         let message = read_frame(&mut frame, MAX_FRAME).and_then(|(_, body)| T::decode_all(body));
-        Poll::Ready(message.map_err(malformed))
+        message.map_err(malformed)
     }
 
     /// Reads once, into the long frame if there is one.
     fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         self.awaits_input = true;
+        // On the stack, so that a connection has no buffer while it waits.
+        let mut scratch = [0; SMALL];
         let target = match &mut self.long {
             Some((frame, filled)) => &mut frame[*filled..],
-            None => &mut self.scratch,
+            None => &mut scratch,
         };
         let read = ready!(Pin::new(&mut self.stream).poll_read(cx, target))?;
         if read == 0 {
@@ -126,10 +130,7 @@ impl Framed {
         if let Some((_, filled)) = &mut self.long {
             *filled += read;
         } else {
-            self.input.extend_from_slice(&self.scratch[..read]);
-            if read == self.scratch.len() {
-                self.scratch.resize(SMALL.min(4 * read), 0);
-            }
+            self.input = [&self.input, &scratch[..read]].concat().into();
         }
         Poll::Ready(Ok(()))
     }
@@ -143,9 +144,10 @@ impl Framed {
         (self.awaits_input && arrived > 0).then(|| self.received - arrived as u64)
     }
 
-    /// Returns the number of bytes that wait for [`poll_flush`](Self::poll_flush).
-    pub(crate) fn unsent(&self) -> usize {
-        self.output.len()
+    /// Returns the size of all buffers.
+    pub(crate) fn held(&self) -> usize {
+        let input = if self.input.is_empty() { 0 } else { 2 * SMALL };
+        input + self.long.as_ref().map_or(0, |(frame, _)| frame.len()) + self.output_size
     }
 
     pub(crate) fn has_room(&self) -> bool {
@@ -155,6 +157,7 @@ impl Framed {
     /// Adds a message for the next [`poll_flush`](Self::poll_flush).
     pub(crate) fn push(&mut self, message: &impl Encode) {
         write_frame(GroupId(0), &mut self.output, |out| message.encode(out));
+        self.output_size = self.output_size.max(self.output.capacity());
     }
 
     pub(crate) fn poll_flush(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
@@ -167,7 +170,8 @@ impl Framed {
             self.output.advance(written);
         }
         // An idle connection does not keep the buffer of a long response.
-        if self.output.try_reclaim(4 * SMALL) {
+        if self.output.try_reclaim(KEPT_OUTPUT) {
+            self.output_size = 0;
             self.output = BytesMut::new();
         }
         Pin::new(&mut self.stream).poll_flush(cx)

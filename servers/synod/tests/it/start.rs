@@ -18,6 +18,7 @@ async fn a_bad_setting_is_named_and_creates_nothing() {
         (Server::builder("orders", 1), "peers: \"\" names no node"),
         (node().peers("2=a:1"), "lacks this node; add 1=HOST:PORT"),
         (node().data(""), "data: is not set"),
+        (node().client_memory(256), "256 bytes must be at least 16"),
         (node().join(true), "join: excludes found(true)"),
         (
             node().raft(|raft| raft.heartbeat_interval(Duration::from_secs(9))),

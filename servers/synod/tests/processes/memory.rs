@@ -1,4 +1,4 @@
-//! Clients that stall inside a request, or read no responses.
+//! Clients that stall inside a request, read no responses, or watch too much.
 
 use std::time::Duration;
 
@@ -8,12 +8,13 @@ use futures::{AsyncReadExt as _, AsyncWriteExt as _, StreamExt as _};
 use serde::{Deserialize, Serialize};
 use synod::core::client::{ClientCall, ClientRequest, RequestId};
 use synod::core::frame::write_frame;
-use synod::core::{Encode as _, GroupId};
+use synod::core::{Encode as _, GroupId, LogIndex, StateMachine as _};
 use synod::node::stream::{BoxStream, TokioTcp};
-use synod::{Client, ReadLevel, Replicated, Server};
+use synod::{Client, ReadLevel, Replicated, Server, ServerBuilder, Typed};
+use synod_testkit::process::under_memory_cap;
 use tokio::time::timeout;
 
-use crate::support::Site;
+use crate::support::{PATIENCE, Site};
 
 /// Less than the shortest time-out of a connection, so that only the budgets can end one.
 const SOON: Duration = Duration::from_secs(12);
@@ -37,8 +38,8 @@ impl Replicated for Lengths {
     }
 }
 
-async fn start(site: &Site) -> (Server<Lengths>, Client<Lengths>) {
-    let server = site.node(1).found(true).start(Lengths).await.unwrap();
+async fn start(site: &Site, node: ServerBuilder) -> (Server<Lengths>, Client<Lengths>) {
+    let server = node.found(true).start(Lengths).await.unwrap();
     let client = site.client::<Lengths>().await.with_timeout(SOON);
     assert_eq!(client.submit("a".into()).await, Ok(1));
     (server, client)
@@ -50,10 +51,108 @@ async fn send(site: &Site, bytes: &[u8]) -> BoxStream {
     stream
 }
 
+/// Returns the frame of a query for a text of this length.
+fn query(length: usize, level: ReadLevel) -> BytesMut {
+    let query = synod::encoding::encode(&length).unwrap();
+    let request = ClientRequest {
+        id: RequestId(1),
+        attempt: 1,
+        call: ClientCall::Read { query, level },
+    };
+    let mut frame = BytesMut::new();
+    write_frame(GroupId(0), &mut frame, |out| {
+        out.put_u8(0);
+        request.encode(out);
+    });
+    frame
+}
+
+/// Returns the frame of a watch that has its answer already.
+fn watch() -> BytesMut {
+    let answer = Typed(Lengths).query(&synod::encoding::encode(&0).unwrap());
+    let mut frame = BytesMut::new();
+    write_frame(GroupId(0), &mut frame, |out| {
+        out.put_u8(33);
+        (RequestId(1), synod::encoding::encode(&0).unwrap()).encode(out);
+        (SOON.as_nanos() as u64, LogIndex::START).encode(out);
+        Some(xxhash_rust::xxh3::xxh3_64(&answer)).encode(out);
+    });
+    frame
+}
+
+/// Lets 400 clients send `requests` to a server with 16 MiB for them, until it has closed 100 of
+/// them. They read nothing, and an ordinary client is served among them.
+#[tokio::main(flavor = "current_thread")]
+async fn crowd(requests: &[u8]) {
+    let site = Site::new(1);
+    let node = site.node(1).node(|it| it.max_outstanding(8192));
+    let (_server, client) = start(&site, node.client_memory(16 << 20)).await;
+    let mut idle = send(&site, &[]).await;
+    let mut streams = Vec::new();
+    for _ in 0..400 {
+        streams.push(send(&site, &[]).await);
+    }
+
+    let until_closed = async |mut stream: BoxStream| {
+        while stream.write_all(requests).await.is_ok() {
+            tokio::time::sleep(Duration::from_millis(200)).await;
+        }
+    };
+    let mut slow = FuturesUnordered::from_iter(streams.into_iter().map(until_closed));
+    timeout(PATIENCE, slow.by_ref().take(100).count())
+        .await
+        .unwrap();
+
+    assert_eq!(client.submit("abc".into()).await, Ok(3));
+    assert_eq!(client.query(&1).await.unwrap(), "x");
+    idle.write_all(&query(1, ReadLevel::Stale)).await.unwrap();
+    idle.read_exact(&mut [0]).await.unwrap();
+}
+
+#[test]
+fn many_watchers_stay_within_the_memory_for_clients() {
+    under_memory_cap(64, || crowd(&watch().repeat(200)));
+}
+
+#[test]
+fn many_slow_senders_stay_within_the_memory_for_clients() {
+    let mut part = vec![0; 40 << 10];
+    part[..4].copy_from_slice(&(4_u32 << 20).to_le_bytes());
+    under_memory_cap(64, || crowd(&part));
+}
+
+#[test]
+fn many_stalled_readers_stay_within_the_memory_for_clients() {
+    // The node has 64 MiB for answers, too. These are too short to wait for a budget.
+    let requests = query(16_000, ReadLevel::Stale).repeat(200);
+    under_memory_cap(64 + 64, || crowd(&requests));
+}
+
+#[tokio::test]
+async fn idle_connections_keep_no_buffers() {
+    let site = Site::new(1);
+    let _running = start(&site, site.node(1).client_memory(16 << 20)).await;
+    let request = query(50_000, ReadLevel::Stale);
+    let mut streams = Vec::new();
+    for _ in 0..400 {
+        streams.push(send(&site, &request).await);
+        streams
+            .last_mut()
+            .unwrap()
+            .read_exact(&mut [0])
+            .await
+            .unwrap();
+    }
+    for stream in &mut streams {
+        stream.write_all(&request).await.unwrap();
+        stream.read_exact(&mut vec![0; 100_000]).await.unwrap();
+    }
+}
+
 #[tokio::test]
 async fn stalled_requests_make_room_for_other_clients() {
     let site = Site::new(1);
-    let (_server, client) = start(&site).await;
+    let (_server, client) = start(&site, site.node(1)).await;
     let mut begun = vec![0; 20 << 10];
     begun[..4].copy_from_slice(&(4_u32 << 20).to_le_bytes());
     // The budget has room for 16 of these.
@@ -71,25 +170,10 @@ async fn stalled_requests_make_room_for_other_clients() {
 #[tokio::test]
 async fn a_client_that_reads_no_answers_leaves_room_for_those_of_others() {
     let site = Site::new(1);
-    let (server, _) = start(&site).await;
-    let mut requests = BytesMut::new();
+    let (server, _) = start(&site, site.node(1)).await;
     // The first answers fill the socket, and the last one fills `max_response_bytes` of the node.
-    for (id, mebibytes) in (0..).zip([3_usize, 3, 3, 3, 51]) {
-        let call = ClientCall::Read {
-            query: synod::encoding::encode(&(mebibytes << 20)).unwrap(),
-            level: ReadLevel::Linearizable,
-        };
-        let request = ClientRequest {
-            id: RequestId(id),
-            attempt: 1,
-            call,
-        };
-        write_frame(GroupId(0), &mut requests, |out| {
-            out.put_u8(0);
-            request.encode(out);
-        });
-    }
-    let mut deaf = send(&site, &requests).await;
+    let requests = [3, 3, 3, 3, 51].map(|it| query(it << 20, ReadLevel::Linearizable));
+    let mut deaf = send(&site, &requests.concat()).await;
     timeout(SOON, deaf.read_exact(&mut [0]))
         .await
         .unwrap()

@@ -201,6 +201,16 @@ async fn a_shed_answer_does_not_look_unchanged_to_a_watch() {
     );
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_short_request_does_not_keep_the_buffer_of_others() {
+    let budgets = Budgets::default();
+    let runtime = Runtime::current().unwrap();
+    let mut account = Account::new(&budgets, &runtime);
+    let mut framed = pipeline(2, 1, SMALL);
+    let first = poll_fn(|cx| account.poll_request(cx, &mut framed)).await;
+    assert!(matches!(first, Ok((Request::Call(call), _)) if call.query().unwrap().is_unique()));
+}
+
 #[test]
 fn the_oldest_and_the_newest_request_take_turns() {
     let budget = Budget::default();
