@@ -9,7 +9,7 @@ mod views;
 use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::future::pending;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use hyper::server::conn::http1;
@@ -19,6 +19,7 @@ use synod::StartError;
 use synod_monitor::Task;
 use synod_time::{Clock as _, timeout};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::Semaphore;
 use tokio::task::{AbortHandle, JoinSet};
 
 use self::access::Visit;
@@ -37,6 +38,14 @@ const LIFETIME: Duration = Duration::from_secs(30);
 
 /// The longest head of a request. A body is never read.
 const MAX_HEAD_BYTES: usize = 64 << 10;
+
+/// The longest answer that is always sent, so that stalled readers cannot make a probe fail.
+const SHORT_BYTES: usize = 64 << 10;
+
+/// The most bytes of longer answers that wait for their sockets. One beyond it passes alone.
+const MAX_UNSENT_BYTES: usize = 8 << 20;
+
+static UNSENT: Semaphore = Semaphore::const_new(MAX_UNSENT_BYTES);
 
 /// The ports for HTTP.
 pub(crate) struct Ports {
@@ -116,9 +125,22 @@ async fn accept(listener: Option<TcpListener>, site: Site, shared: &Arc<Shared>)
 }
 
 async fn answer(stream: TcpStream, site: Site, visit: Visit) {
+    // The connection keeps the permit, because it ends when the socket has taken its only answer.
+    let permit = &OnceLock::new();
     let service = service_fn(|request: hyper::Request<_>| {
         let (head, visit) = (request.into_parts().0, visit.clone());
-        async move { Ok::<_, Infallible>(site.answer(head, visit).await) }
+        async move {
+            let mut response = site.answer(head, visit).await;
+            response.body_mut().shrink_to_fit();
+            let bytes = response.body().len().min(MAX_UNSENT_BYTES);
+            if bytes > SHORT_BYTES {
+                match UNSENT.try_acquire_many(bytes as u32) {
+                    Ok(granted) => drop(permit.set(granted)),
+                    Err(_) => response = routes::busy(),
+                }
+            }
+            Ok::<_, Infallible>(response)
+        }
     });
     let connection = http1::Builder::new()
         .keep_alive(false)

@@ -141,6 +141,7 @@ fn protect(mut builder: ServerBuilder, security: &Security) -> ServerBuilder {
     }
     if let Some(ctl) = &security.ctl {
         builder = builder.clients(ctl.address.to_string());
+        builder = builder.client_memory(16 << 20);
         if let Some(protection) = &ctl.protection {
             operators = Arc::new(protection.tls.clone());
             builder = builder.rights(&protection.rights);

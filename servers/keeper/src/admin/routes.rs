@@ -76,6 +76,11 @@ async fn command(name: &str, head: Parts, visit: Visit) -> Response<String> {
     response(status, "application/json", json)
 }
 
+pub(super) fn busy() -> Response<String> {
+    let text = "other visitors have not yet read their long answers; try again\n";
+    response(StatusCode::SERVICE_UNAVAILABLE, TEXT, text.into())
+}
+
 fn not_found(paths: &str) -> Response<String> {
     let text = format!("this port has {paths}\n");
     response(StatusCode::NOT_FOUND, TEXT, text)

@@ -9,10 +9,11 @@ use std::net::{TcpListener, TcpStream};
 
 use serde_json::json;
 use synod_keeper::Config;
+use synod_testkit::net;
 use synod_testkit::wait::until_true;
 
 use self::http::{Http, LINES, put_children};
-use crate::client::Client;
+use crate::client::{Client, exists};
 use crate::process::Ensemble;
 use crate::support::{PATIENCE, ask, metric, own_and_watch, put, until};
 
@@ -176,6 +177,26 @@ fn idle_connections_and_bad_requests_do_not_fail_a_probe() {
     assert_eq!(http.send("DELETE", "/").status, 405);
     assert_eq!(http.get("/a b").status, 400);
     assert_eq!(http.send("HEAD", "/").body, "");
+}
+
+#[test]
+fn unread_answers_keep_out_long_ones_but_no_probe() {
+    let one = Ensemble::start(1, LINES);
+    let http = Http::admin(&one, 0).login("super:test");
+    let mut client = one.client(0);
+    // As JSON, this path has 6 MB, which is more than a socket takes.
+    let path = format!("/{}", "\u{1}".repeat(1_000_000));
+    client.send(&exists(&path, true)).unwrap();
+    drop(client.receive().unwrap());
+
+    let request = format!("GET /commands/watches HTTP/1.0\r\n{}\r\n", http.headers);
+    let mut stalled = net::send(http.address, &request);
+    stalled.read_exact(&mut [0]).unwrap();
+    assert_eq!(http.get("/commands/watches").status, 503);
+    assert_eq!(http.get("/metrics").status, 200);
+
+    drop(stalled);
+    until_true(|| http.get("/commands/watches").status == 200);
 }
 
 #[test]
