@@ -83,13 +83,12 @@ pub(crate) async fn accept(network: Box<dyn Network>, access: Access, endpoint: 
 
 /// Serves a connection until it ends, a request is malformed or a backup is sent.
 async fn serve(stream: BoxStream, port: &Port, activity: &Activity) -> io::Result<()> {
-    let access = &port.access;
     let endpoint = &port.endpoint;
     let secured = endpoint
         .runtime
-        .timeout_io(HANDSHAKE, access.security.accept(stream))
+        .timeout_io(HANDSHAKE, port.access.security.accept(stream))
         .await?;
-    let grant = access.grant(&*secured.identity);
+    let grant = port.access.grant(&*secured.identity);
     let node = endpoint.node.node();
     // Declared first, so that the memory counts until it is freed.
     let mut usage = Usage::new(&port.memory, endpoint.client_memory, activity.id);
@@ -99,7 +98,7 @@ async fn serve(stream: BoxStream, port: &Port, activity: &Activity) -> io::Resul
     let mut watchdog = Watchdog::new(&endpoint.runtime);
     let mut account = Account::new(&port.budgets, &endpoint.runtime);
     // The rights of a connection end with it. In the last part of its age, it ends when it is idle.
-    let max_age = access.security.max_connection_age();
+    let max_age = port.access.security.max_connection_age();
     let mut aging = max_age.map(|age| endpoint.runtime.sleep(age - age / 16).boxed().fuse());
     let backup = poll_fn(|cx| {
         ready!(usage.poll_hold(cx, account.held(&framed)))?;

@@ -10,6 +10,7 @@ use std::sync::Mutex;
 use std::task::{Context, Poll, Waker};
 
 use crate::runtime::lock;
+use crate::wire::SMALL;
 
 /// The memory of all connections.
 #[derive(Default)]
@@ -48,7 +49,11 @@ impl<'a> Usage<'a> {
             all.by_size.insert(self.key, cx.waker().clone());
             all.used = all.used - before + bytes;
         }
-        if all.used <= self.limit {
+
+        // The last eighth is for small connections. A crowd that takes all memory as soon as it is
+        // free would otherwise starve ordinary clients.
+        let reserve = if bytes > SMALL { self.limit / 8 } else { 0 };
+        if all.used + reserve <= self.limit {
             return Poll::Ready(Ok(()));
         }
 
@@ -76,6 +81,16 @@ impl Drop for Usage<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_small_connection_does_not_wait_for_large_ones() {
+        let all = Mutex::default();
+        let cx = Context::from_waker(Waker::noop());
+        let mut usages = [1, 2, 3].map(|id| Usage::new(&all, 16 * SMALL, id));
+        assert!(usages[0].poll_hold(&cx, 10 * SMALL).is_ready());
+        assert!(usages[1].poll_hold(&cx, 5 * SMALL).is_pending());
+        assert!(usages[2].poll_hold(&cx, SMALL).is_ready());
+    }
 
     #[test]
     fn the_largest_connection_ends_and_the_others_wait_for_that() {

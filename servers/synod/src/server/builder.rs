@@ -255,8 +255,8 @@ impl ServerBuilder {
     }
 
     /// Limits the memory of all connections of clients together: their requests, watches, responses
-    /// and buffers. Beyond it, the server closes the connection that holds most, whose client keeps
-    /// its sessions. At least 16 MiB. Default: 256 MiB.
+    /// and buffers. From seven eighths on, the server closes the connection that holds most, whose
+    /// client keeps its sessions. At least 16 MiB. Default: 256 MiB.
     ///
     /// A connection counts 6 KiB, and a watch 4 KiB. Long requests and long answers wait only at
     /// 64 MiB each, so leave room for these if clients use them.

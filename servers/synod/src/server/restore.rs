@@ -6,7 +6,7 @@ use futures::executor::block_on;
 use synod_core::StateMachine;
 use synod_node::backup::{RestoreOptions, RestoreReport};
 
-use super::builder::{ServerBuilder, adjusted};
+use super::builder::{ServerBuilder, Settings, adjusted};
 use super::event::Event;
 use super::protocol::Builders;
 use super::{directory, setup};
@@ -52,7 +52,7 @@ impl ServerBuilder {
         &self,
         initial: S,
     ) -> Result<Box<dyn StateMachine + Send>, StartError> {
-        self.engine(Box::new(Typed(initial)))
+        engine(&self.settings, Box::new(Typed(initial)))
     }
 
     /// Returns the same for [`start_durable`](Self::start_durable). A recovery needs an empty database. This blocks.
@@ -64,15 +64,14 @@ impl ServerBuilder {
         &self,
         database: impl Durable,
     ) -> Result<Box<dyn StateMachine + Send>, StartError> {
-        self.engine(Box::new(OnDisk(database)))
+        engine(&self.settings, Box::new(OnDisk(database)))
     }
+}
 
-    fn engine(&self, app: Box<dyn App>) -> Result<Box<dyn StateMachine + Send>, StartError> {
-        let engine = Engine::new(app, self.settings.cluster.id, self.settings.engine.clone());
-        Ok(Box::new(engine.map_err(|why| {
-            StartError::setting("state_machine", why)
-        })?))
-    }
+fn engine(of: &Settings, app: Box<dyn App>) -> Result<Box<dyn StateMachine + Send>, StartError> {
+    let engine = Engine::new(app, of.cluster.id, of.engine.clone());
+    let engine = engine.map_err(|why| StartError::setting("state_machine", why))?;
+    Ok(Box::new(engine))
 }
 
 fn fill_directory(

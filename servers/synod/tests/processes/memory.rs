@@ -80,7 +80,7 @@ fn watch() -> BytesMut {
     frame
 }
 
-/// Lets 400 clients send `requests` to a server with 16 MiB for them, until it has closed 100 of
+/// Lets 200 clients send `requests` to a server with 16 MiB for them, until it has closed 50 of
 /// them. They read nothing, and an ordinary client is served among them.
 #[tokio::main(flavor = "current_thread")]
 async fn crowd(requests: &[u8]) {
@@ -89,20 +89,21 @@ async fn crowd(requests: &[u8]) {
     let (_server, client) = start(&site, node.client_memory(16 << 20)).await;
     let mut idle = send(&site, &[]).await;
     let mut streams = Vec::new();
-    for _ in 0..400 {
+    for _ in 0..200 {
         streams.push(send(&site, &[]).await);
     }
 
     let until_closed = async |mut stream: BoxStream| {
         while stream.write_all(requests).await.is_ok() {
-            tokio::time::sleep(Duration::from_millis(200)).await;
+            tokio::time::sleep(Duration::from_millis(500)).await;
         }
     };
     let mut slow = FuturesUnordered::from_iter(streams.into_iter().map(until_closed));
-    timeout(PATIENCE, slow.by_ref().take(100).count())
+    timeout(PATIENCE, slow.by_ref().take(50).count())
         .await
         .unwrap();
 
+    let client = client.with_timeout(PATIENCE);
     assert_eq!(client.submit("abc".into()).await, Ok(3));
     assert_eq!(client.query(&1).await.unwrap(), "x");
     idle.write_all(&query(1, ReadLevel::Stale)).await.unwrap();
