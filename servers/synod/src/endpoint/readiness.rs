@@ -121,8 +121,7 @@ impl Readiness {
     /// Returns whether a result of this node may leave it. This waits for the check of the replay.
     pub(super) async fn may_answer(&self) -> bool {
         if self.engine.is_unchecked() {
-            // Boxed, so that the future of every command stays small.
-            Box::pin(timeout(&self.runtime, ATTEMPT, self.engine.replayed()))
+            timeout(&self.runtime, ATTEMPT, self.engine.replayed())
                 .await
                 .ok();
         }

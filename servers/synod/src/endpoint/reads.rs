@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use futures::FutureExt as _;
 use futures::future::{AbortHandle, Abortable, BoxFuture};
-use synod_core::client::ClientAnswer;
+use synod_core::client::{ClientAnswer, ClientResponse};
 
 use super::Endpoint;
 use crate::runtime::lock;
@@ -48,7 +48,17 @@ impl<'a> Reads<'a> {
             Request::Call(call) if call.query().is_some() => call.clone(),
             _ => return (None, self.endpoint.answer(request).left_future()),
         };
-        let redirect = call.response(ClientAnswer::NotLeader);
+        // The whole response would enlarge the future of every command.
+        let ClientResponse { id, attempt, .. } = call.response(ClientAnswer::NotLeader);
+        let redirect = move |_| {
+            Response::Call(ClientResponse {
+                id,
+                attempt,
+                leader: None,
+                answer: ClientAnswer::NotLeader,
+            })
+        };
+
         let (abort, registration) = AbortHandle::new_pair();
         let read = Read {
             call,
@@ -60,7 +70,7 @@ impl<'a> Reads<'a> {
         self.open.insert(self.last, read);
 
         let answer = Abortable::new(self.endpoint.answer(request), registration);
-        let answer = answer.map(|it| it.unwrap_or(Response::Call(redirect)));
+        let answer = answer.map(move |it| it.unwrap_or_else(redirect));
         (Some(self.last), answer.right_future())
     }
 

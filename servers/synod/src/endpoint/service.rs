@@ -1,10 +1,11 @@
 //! Answers the requests of clients.
 
+use std::future::ready;
 use std::sync::OnceLock;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::StreamExt as _;
+use futures::{FutureExt as _, StreamExt as _};
 use synod_core::client::{ClientAnswer, ClientCall, ClientResponse};
 use synod_core::session::SessionResponse;
 use synod_core::{Clock as _, Encode as _, LogIndex, ReadLevel, Status};
@@ -34,16 +35,18 @@ pub(crate) struct Endpoint {
 }
 
 impl Endpoint {
-    /// Answers a request from the network.
-    pub(super) async fn answer(&self, request: Request) -> Response {
-        match request {
-            Request::Call(call) => Response::Call(fit_frame(self.call(call, None).await)),
-            // Boxed, so that the future of every command stays small.
-            Request::Admin(operation) => Box::pin(self.operations.answer(operation)).await,
+    /// Answers a request from the network. An `async fn` would keep several copies of it.
+    pub(super) fn answer(&self, request: Request) -> impl Future<Output = Response> {
+        let rare = match request {
+            Request::Call(call) => {
+                let respond = |response| Response::Call(fit_frame(response));
+                return self.call(call, None).map(respond).left_future();
+            }
+            Request::Admin(operation) => self.operations.answer(operation).boxed(),
             Request::Hello(cluster, node)
                 if (cluster, node) == (self.operations.cluster.id, self.node.node()) =>
             {
-                Response::Done(None)
+                ready(Response::Done(None)).boxed()
             }
             Request::Hello(..) => {
                 let why = format!(
@@ -51,37 +54,46 @@ impl Endpoint {
                     self.node.node().0,
                     self.operations.cluster
                 );
-                Response::Refused(None, why)
+                ready(Response::Refused(None, why)).boxed()
             }
-        }
+        };
+        rare.right_future()
     }
 
     /// Answers a call. With a term, this node must lead in it to accept a command.
     pub(crate) async fn call(&self, call: Call, term: Option<u64>) -> ClientResponse {
-        let mut response = call.response(ClientAnswer::NotLeader);
-        response.answer = match call {
-            Call::Session(request) => match (self.objection(&request.call).await, term) {
-                (Some(answer), _) => answer,
-                (None, _) if matches!(request.call, ClientCall::Read { .. }) => {
-                    let before = self.gate.engine.isolations();
-                    let answered = self.withhold(self.node.serve(request).await).await;
-                    if self.gate.engine.isolations() == before {
-                        return answered;
+        // Rare steps are boxed, so that the future of every command stays small.
+        let (id, attempt, answer) = match call {
+            Call::Recent(query) => (query.id, 1, Box::pin(self.read_recent(query)).await),
+            Call::Session(request) => {
+                if let Some(answer) = self.objection(&request.call).await {
+                    (request.id, request.attempt, answer)
+                } else {
+                    let engine = &self.gate.engine;
+                    let isolations = engine.isolations();
+                    let is_read = matches!(request.call, ClientCall::Read { .. });
+                    let response = match term {
+                        Some(term) => Box::pin(self.node.serve_as_leader(request, term)).await,
+                        None => self.node.serve(request).await,
+                    };
+
+                    // A view may have read a faulty state that has been repaired since.
+                    if is_read && engine.isolations() != isolations {
+                        (response.id, response.attempt, ClientAnswer::NotLeader)
+                    } else if engine.is_unchecked() || engine.is_isolated() {
+                        return Box::pin(self.withhold(response)).await;
+                    } else {
+                        return response;
                     }
-                    ClientAnswer::NotLeader
                 }
-                (None, None) => return self.withhold(self.node.serve(request).await).await,
-                (None, Some(term)) => {
-                    return self
-                        .withhold(Box::pin(self.node.serve_as_leader(request, term)).await)
-                        .await;
-                }
-            },
-            // Boxed, so that the future of every command stays small.
-            Call::Recent(query) => Box::pin(self.read_recent(query)).await,
+            }
         };
-        response.leader = self.node.leader();
-        response
+        ClientResponse {
+            id,
+            attempt,
+            leader: self.node.leader(),
+            answer,
+        }
     }
 
     /// Withholds the result of an isolated node. A request may have waited for the replay of the entry that isolates it.
@@ -243,15 +255,9 @@ mod tests {
     }
 
     #[test]
-    fn operations_do_not_enlarge_the_future_of_a_command() {
-        // The future keeps the request as an argument, as a variable and as a binding.
-        let limit =
-            future_size(|it: &Endpoint, call| it.call(call, None)) + 3 * size_of::<Request>();
-        let sizes = [
-            future_size(Endpoint::answer),
-            limit,
-            future_size(Operations::answer),
-        ];
-        assert!(sizes.is_sorted(), "{sizes:?}");
+    fn the_future_of_a_command_stays_small() {
+        // The listener adds about 140 bytes. From 1 KiB on, glibc allocates much more slowly.
+        let size = future_size(Endpoint::answer);
+        assert!(size <= 860, "{size}");
     }
 }
