@@ -135,14 +135,21 @@ impl Engine {
             return Ok(None);
         };
 
-        // The export may fail at a table that `upgrade` has not made yet.
+        // The export may fail at a table that `upgrade` has not made yet. A failure before the
+        // known size is another one, and fails the start.
+        let mut missing = own.map_or(0, |it| it.size_bytes);
         let shared = Arc::clone(&self.shared);
-        let chunks = self.app.snapshot()?.take_while(move |chunk| {
-            if let Err(why) = chunk {
+        let chunks = self.app.snapshot()?.take_while(move |chunk| match chunk {
+            Ok(bytes) => {
+                missing = missing.saturating_sub(bytes.len() as u64);
+                true
+            }
+            Err(_) if missing > 0 => true,
+            Err(why) => {
                 let text = format!("has copied only a part of its new database: {why}");
                 shared.tell(News::Warning(text));
+                false
             }
-            chunk.is_ok()
         });
         Ok(Some((name, Reader::new(Chunks::new(chunks)))))
     }

@@ -186,8 +186,13 @@ impl Engine {
         let Some((_, parts)) = self.shared.lock().comparisons.inbox.take_if(is_this) else {
             return Ok(());
         };
-        // This node began with more than the cluster and has never agreed, so that was no schema.
-        if self.shared.lock().records.origins_differ(Origin::exceeds) {
+        // This node has never agreed with a majority, so its first content may be no schema.
+        if self
+            .shared
+            .lock()
+            .records
+            .origins_are(Origin::may_be_unique)
+        {
             return Err(EXISTING_DATA.into());
         }
         let outcome = if self.receive(parts)? {

@@ -40,13 +40,22 @@ impl Origin {
     }
 
     /// Returns whether this database has more than the same version had in `other`.
-    pub(super) fn exceeds(self, other: Self) -> bool {
+    fn exceeds(self, other: Self) -> bool {
         self.version == other.version && self.size_bytes > other.size_bytes
+    }
+
+    /// Returns whether the other nodes may lack this content. Even if the log names it, those
+    /// with a schema have only warned.
+    pub(super) fn may_be_unique(self, cluster: Self) -> bool {
+        if self.digest == cluster.digest {
+            return self.copy_name().is_some();
+        }
+        self.exceeds(cluster)
     }
 
     /// Returns whether this database is empty, and the cluster began with content.
     pub(super) fn lacks(self, cluster: Self) -> bool {
-        self.size_bytes == 0 && cluster.size_bytes > 0
+        self.digest != cluster.digest && self.size_bytes == 0 && cluster.size_bytes > 0
     }
 
     /// Returns the name of the file for content that a snapshot may replace.

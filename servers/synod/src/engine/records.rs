@@ -61,10 +61,10 @@ impl Records {
         self.set(b"O".into(), Some(origin.to_bytes()));
     }
 
-    /// Returns whether the origins of this database and of the cluster differ in this way.
-    pub(super) fn origins_differ(&self, how: fn(Origin, Origin) -> bool) -> bool {
+    /// Returns whether the origins of this database and of the cluster have this relation.
+    pub(super) fn origins_are(&self, how: fn(Origin, Origin) -> bool) -> bool {
         let origins = self.own_origin().zip(self.origin());
-        origins.is_some_and(|(own, cluster)| own.digest != cluster.digest && how(own, cluster))
+        origins.is_some_and(|(own, cluster)| how(own, cluster))
     }
 
     /// Replaces or removes a timer.

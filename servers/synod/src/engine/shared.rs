@@ -165,7 +165,7 @@ impl Shared {
 
     /// Returns whether this node waits for the data that the cluster has imported.
     pub(crate) fn lacks_import(&self) -> bool {
-        self.lock().records.origins_differ(Origin::lacks)
+        self.lock().records.origins_are(Origin::lacks)
     }
 
     pub(crate) fn changed(&self) -> LogIndex {

@@ -8,7 +8,7 @@ use synod_testkit::wait::eventually;
 
 use super::{add, rows, single, start, submit};
 use crate::fake::{Disk, Fake};
-use crate::support::{Counters, PROTOCOLS, assert_says, soon};
+use crate::support::{Counters, PROTOCOLS, all_ready, assert_says, soon};
 
 fn filled(rows: &str) -> Disk {
     let disk = Disk::default();
@@ -87,6 +87,31 @@ async fn a_founder_with_more_than_the_schema_runs_and_refuses_a_repair() {
     let server = start(cluster.node(3).on_divergence(Divergence::Repair), &disk).await;
     cluster.client().build_admin().unwrap().verify().await.ok();
     let error = soon(server.stopped()).await.unwrap_err();
+    assert_eq!(FailureKind::from(&error), ExistingData);
+    assert_eq!(disk.lock().committed.rows[1], "x");
+}
+
+#[tokio::test]
+async fn a_majority_with_only_the_schema_does_not_repair_the_origin_away() {
+    let cluster = MemoryCluster::new(1);
+    let admin = cluster.client().build_admin().unwrap();
+    let node = |id| cluster.node(id).verify_every(None);
+    let disk = filled("schema x");
+    // Without a snapshot the others get the log, as founders do.
+    disk.lock().failing = "export";
+    let first = start(node(1).on_divergence(Divergence::Repair), &disk).await;
+    submit(&first, add("a")).await;
+
+    let mut others = Vec::new();
+    for id in [2, 3] {
+        others.push(start(node(id), &filled("schema")).await);
+        admin.add_voter(id, &cluster.address(id)).await.unwrap();
+    }
+    all_ready(&others).await;
+    disk.lock().failing = "";
+    admin.verify().await.ok();
+
+    let error = soon(first.stopped()).await.unwrap_err();
     assert_eq!(FailureKind::from(&error), ExistingData);
     assert_eq!(disk.lock().committed.rows[1], "x");
 }
