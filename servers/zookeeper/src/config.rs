@@ -277,7 +277,7 @@ impl ConfigBuilder {
     }
 
     /// Limits the batches that the node has proposed and not yet applied. Further requests collect
-    /// in the next batch. Default: 2.
+    /// in the next batch, as they do while that many MiB are in flight. Default: 2.
     pub const fn batches_in_flight(mut self, limit: usize) -> Self {
         self.0.batches_in_flight = limit;
         self

@@ -15,6 +15,9 @@ use crate::state::State;
 /// The pause after a failed proposal. A log without a leader may refuse at once.
 const FAILURE_PAUSE: Duration = Duration::from_millis(10);
 
+/// The time that each MiB in flight is expected to take.
+const TIME_PER_MIB: Duration = Duration::from_millis(100);
+
 /// The sender of this node's entries.
 ///
 /// It numbers batches and proposes each until it is applied, as the go-back-N protocol does with
@@ -113,6 +116,10 @@ impl Proposer {
         self.waiting_bytes + in_flight.sum::<usize>()
     }
 
+    fn mib_in_flight(&self) -> usize {
+        (self.pending_bytes() - self.waiting_bytes) >> 20
+    }
+
     /// Returns how long an entry may take for a session with this time-out.
     pub(super) fn time_limit(&self, timeout: Duration) -> Duration {
         lease::term(timeout.min(self.timeout_cap)).max(self.commit_timeout)
@@ -156,8 +163,10 @@ impl Proposer {
     }
 
     pub(super) fn has_output(&self) -> bool {
+        // The log and the links copy each entry, so a long one takes a place for each MiB.
+        let places = || self.in_flight.len().max(self.mib_in_flight());
         let has_new_entry = match self.origin {
-            Some(_) => !self.waiting.is_empty() && self.in_flight.len() < self.window,
+            Some(_) => !self.waiting.is_empty() && places() < self.window,
             None => self.in_flight.is_empty(),
         };
         has_new_entry || self.taken < self.in_flight.len()
@@ -187,7 +196,8 @@ impl Proposer {
 
     /// Returns the time until the next retry. Copies of entries would make slow disks slower.
     fn pause(&self) -> Duration {
-        let expected = Backoff::new(self.latency, self.commit_timeout).ceiling(1);
+        let latency = self.latency.max(TIME_PER_MIB * self.mib_in_flight() as u32);
+        let expected = Backoff::new(latency, self.commit_timeout).ceiling(1);
         self.backoff.ceiling(self.retries).max(expected)
     }
 

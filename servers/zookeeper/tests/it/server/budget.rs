@@ -1,6 +1,7 @@
 //! Many clients, each within its own limits, and the memory that they share.
 
 use std::iter;
+use std::time::Duration;
 
 use bytes::BytesMut;
 use synod_zookeeper::wire::{Request, WatchMode, Xid};
@@ -180,4 +181,19 @@ fn a_client_that_writes_before_it_reads_is_read_ahead_or_closed_but_never_left_w
     assert!((BUDGET / 2..BUDGET / 2 + 2 * LARGE).contains(&used(&cluster)));
     cluster.run(TIMEOUT / 4 + STEP);
     assert!(is_evicted(&cluster, client));
+}
+
+#[test]
+fn a_long_batch_is_not_followed_or_repeated_while_it_travels() {
+    let config = Config::builder().commit_timeout(TIMEOUT);
+    let mut cluster = Cluster::with(config.max_frame_bytes(8 << 20));
+    let clients = [(); 2].map(|()| cluster.connect(1));
+    cluster.nodes[1].is_cut_off = true;
+    for client in clients {
+        cluster.send(client, [put("/long", vec![0; 4 << 20])]);
+    }
+    for copies in [1, 2] {
+        cluster.run(Duration::from_millis(600));
+        assert_eq!(cluster.nodes[1].lost.len(), copies);
+    }
 }
