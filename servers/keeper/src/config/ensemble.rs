@@ -66,6 +66,10 @@ impl Ensemble {
         // Before `;;PORT` existed, a line could name the port with TLS only as `;PORT`.
         let has_key = settings.text("clientPort").is_some();
         let is_secure = |plain: &Address| secure.iter().any(|it| it.overlaps(plain));
+        if has_key && plain.iter().any(|it| it.port != 0 && is_secure(it)) {
+            let rule = "must differ from secureClientPort; omit it to serve only with TLS";
+            return Err(settings.required("clientPort")?.error(rule));
+        }
         Ok(Self {
             id: NodeId(0),
             members: List::new(),

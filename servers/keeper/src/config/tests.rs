@@ -228,6 +228,8 @@ fn security_that_is_absent_refuses_the_start_unless_it_is_off() {
         assert_error(with(line), &["zoo.cfg:3: ", key, "asks for security"]);
         assert!(!with(line).unwrap_err().contains("hunter2"));
     }
+    let same = with("secureClientPort=2181");
+    assert_error(same, &["2181", "must differ from secureClientPort"]);
     let off = "sslQuorum=false\nsecureClientPort=\nssl.clientAuth=none\naudit.enable=FALSE\n\
         DigestAuthenticationProvider.enabled=true\nforceSync=yes\n\
         quorum.auth.enableSasl=false\nquorum.auth.learner.saslLoginContext=Learner\n\
