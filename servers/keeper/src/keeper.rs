@@ -90,7 +90,7 @@ impl Keeper {
         let stop = Arc::new(Notify::new());
         let task = tokio::spawn(run(
             Arc::clone(&shared),
-            builder,
+            builder.on_event(members::observer(&shared)),
             ports,
             admin,
             Arc::clone(&stop),
@@ -173,6 +173,10 @@ async fn run(
     };
     // The port is closed, so clients that lose their connections go to other servers.
     connections.shutdown().await;
+    let (config, list) = (&shared.config, shared.members());
+    if config.allows_reconfig && shared.node.get().is_some() && !list.contains_key(&config.id) {
+        last_list::store_dynamic(config.clone(), list).await;
+    }
     if let Some(server) = server {
         if shared.config.has_read_only_mode && outcome.is_ok() {
             // As in `prepare_restart`.

@@ -34,15 +34,25 @@ pub(crate) fn store(config: &Config, list: &List) {
 }
 
 /// Replaces the `dynamicConfigFile`, from which probes read the role of their server, unless the
-/// server could not start from `list`. A crash leaves the old lines or the new ones. This blocks.
-pub(crate) fn store_dynamic(config: &Config, mut list: List) -> io::Result<()> {
-    let (Some(path), Some(own)) = (&config.dynamic_file, list.get_mut(&config.id)) else {
+/// server could not start from `list`. A crash leaves the old lines or the new ones.
+pub(crate) async fn store_dynamic(config: Config, list: List) {
+    if let Ok(Err(why)) = tokio::task::spawn_blocking(move || write_dynamic(&config, list)).await {
+        tracing::warn!("cannot write the new list to the dynamicConfigFile: {why}");
+    }
+}
+
+fn write_dynamic(config: &Config, mut list: List) -> io::Result<()> {
+    let (Some(path), Some(in_file)) = (&config.dynamic_file, config.members.get(&config.id)) else {
         return Ok(());
     };
+    // A removed server needs a line to start, and has no vote.
+    let mut removed = in_file.clone();
+    (removed.is_observer, removed.group, removed.weight) = (true, None, 1);
+    let own = list.entry(config.id).or_insert(removed);
     // The listed addresses may be those of a proxy, or contradict `clientPort`.
-    own.peer = config.members[&config.id].peer.clone();
-    own.client = config.members[&config.id].client.clone();
-    own.secure = config.members[&config.id].secure.clone();
+    own.peer = in_file.peer.clone();
+    own.client = in_file.client.clone();
+    own.secure = in_file.secure.clone();
     if list::participants(&list).any(|id| id != config.id && list[&id].peer.is_wildcard()) {
         return Ok(());
     }

@@ -12,7 +12,8 @@ use std::time::Duration;
 
 use synod::core::{Change, Decode as _, Status};
 use synod::node::Handle;
-use synod::{NodeId, Role, RosterEntry, Server};
+use synod::node::stream::{Refusal, TransportEvent};
+use synod::{Event, NodeId, Role, RosterEntry, Server};
 use synod_monitor::Task;
 use synod_quorum::{Membership, RaftQuorums};
 use synod_time::Clock as _;
@@ -25,7 +26,7 @@ use crate::shared::Shared;
 /// The time between two comparisons of the members with the list.
 pub(crate) const INTERVAL: Duration = Duration::from_millis(200);
 
-/// The time for one attempt to change the voters.
+/// The time for one attempt to change the voters, or for a peer to call again.
 const ATTEMPT: Duration = Duration::from_secs(5);
 
 /// The members and the list at one moment, as this server knows them.
@@ -248,6 +249,8 @@ pub(crate) async fn follow_list(shared: &Shared, server: &Server) -> ! {
             taken.map_err(|why| why.to_string())
         } else if !survey.found.is_empty() {
             Err(survey.describe())
+        } else if shared.now() < *shared.mistaken_until.borrow() {
+            Err("others call an earlier server at this address: two ensembles may run".into())
         } else if !is_committed && shared.is_serving() {
             Err("the voters are not committed yet".into())
         } else {
@@ -255,6 +258,19 @@ pub(crate) async fn follow_list(shared: &Shared, server: &Server) -> ! {
         };
         task.attempted(shared.now(), &outcome);
         shared.has_list_failed.store(outcome.is_err(), Relaxed);
+    }
+}
+
+/// Returns the receiver of the node's events. It logs them, and notes calls for another node.
+pub(crate) fn observer(shared: &Shared) -> impl Fn(&Event) + use<> {
+    let (until, clock) = (shared.mistaken_until.clone(), shared.clock);
+    move |event| {
+        crate::report::log(event);
+        if let Event::Transport(TransportEvent::Refused { why, .. }) = event
+            && matches!(why, Refusal::Recipient { .. })
+        {
+            until.send_replace(clock.now() + ATTEMPT);
+        }
     }
 }
 

@@ -46,10 +46,9 @@ pub(crate) async fn answer_requests(shared: &Shared, server: &Server) -> ! {
             let role = |(id, it): (&NodeId, &Member)| (*id, it.is_observer, it.group, it.weight);
             let in_file = config.members.iter().map(role);
             let is_new = !is_start || in_file.ne(survey.list.iter().map(role));
-            let (config, list) = (config.clone(), survey.list.clone());
-            let store = move || last_list::store_dynamic(&config, list);
-            if is_new && let Ok(Err(why)) = tokio::task::spawn_blocking(store).await {
-                tracing::warn!("cannot write the new list to the dynamicConfigFile: {why}");
+            // A removal is written at the shutdown, or a probe might promote the leaving server.
+            if is_new && (is_start || survey.list.contains_key(&config.id)) {
+                last_list::store_dynamic(config.clone(), survey.list.clone()).await;
             }
         }
 

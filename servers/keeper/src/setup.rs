@@ -12,7 +12,6 @@ use synod::{Protocol, Server, ServerBuilder, StartError};
 use crate::config::{self, Config, Security};
 use crate::error::Error;
 use crate::list::{groups, name};
-use crate::report;
 
 /// The subdirectory of `dataDir` with the log and the snapshots.
 pub(crate) const OWN_DIRECTORY: &str = "synod";
@@ -128,8 +127,7 @@ pub(crate) fn on_disk(config: &Config) -> Result<ServerBuilder, Error> {
         ensemble(cluster, config)
     };
     let directory = config.data_dir.join(OWN_DIRECTORY);
-    let builder = protect(builder, &config.security);
-    Ok(builder.data(directory).on_event(report::log))
+    Ok(protect(builder, &config.security).data(directory))
 }
 
 /// Sets the TLS between the servers, and the port for `synod-ctl`.

@@ -36,6 +36,8 @@ pub(crate) struct Shared {
     pub(crate) has_renewal_failed: AtomicBool,
     /// Whether the last attempt of the task `keeper_members` has failed.
     pub(crate) has_list_failed: AtomicBool,
+    /// The time until which peers count as taking this server for another node.
+    pub(crate) mistaken_until: watch::Sender<Instant>,
     /// The voters that this server has last seen committed.
     pub(crate) committed_voters: watch::Sender<Vec<NodeId>>,
     /// The report of the connections that the machine closes.
@@ -75,6 +77,7 @@ impl Shared {
             has_output: Notify::new(),
             has_renewal_failed: AtomicBool::new(false),
             has_list_failed: AtomicBool::new(false),
+            mistaken_until: watch::Sender::new(Instant::START),
             committed_voters: watch::Sender::default(),
             guarded: Mutex::new(guarded),
         }

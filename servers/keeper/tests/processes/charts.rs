@@ -83,17 +83,27 @@ fn grow_and_shrink(chart: Chart) {
         }
 
         // All pods start again, from the files that they have now, and a removed one returns.
-        // Pravega's script registers only a pod with an empty volume.
         (0..3).for_each(|pod| set.stop(pod));
         set.replicas = 0;
-        set.scale(if chart == Pravega { 3 } else { 4 });
+        set.scale(4);
         drop(running);
         load.join().unwrap()
     });
 
     assert!(!acknowledged.is_empty());
     set.assert_has(&acknowledged);
-    assert_eq!(set.promotions, if chart == Pravega { 4 } else { 0 });
+    assert_eq!(set.promotions, if chart == Pravega { 5 } else { 0 });
+
+    if chart == Pravega {
+        // The first pod returns empty and alone, so it founds a second ensemble.
+        (0..4).for_each(|pod| set.stop(pod));
+        fs::remove_dir_all(set.pods.file(0, "synod")).unwrap();
+        fs::remove_file(set.pods.file(0, "zoo.cfg.dynamic")).unwrap();
+        set.replicas = 0;
+        set.scale(1);
+        set.start(1);
+        until_true(|| set.metric(0, "failing_tasks") == "1");
+    }
 }
 
 /// Asks for 200 MB, and reads none of it.
@@ -147,6 +157,9 @@ impl StatefulSet {
                 let is_local = |line: &str| line.is_empty() || line.contains("/127.0.0.1:");
                 assert!(connections.lines().all(is_local), "{connections}");
                 self.reconfig("", &(pod + 1).to_string());
+                // A probe in the meantime must not promote the pod again.
+                until_true(|| self.metric(pod, "server_state") == "observer");
+                assert!(self.is_ready(pod));
             }
             self.stop(pod);
         }
