@@ -100,9 +100,6 @@ pub enum CloseReason {
         /// The limit.
         limit_bytes: usize,
     },
-    /// The node needs memory, and the connection is among the largest holders, with these bytes.
-    #[error("the memory for clients is short, and the connection holds {0} bytes of it")]
-    MemoryFull(usize),
     /// The connection has too many watches.
     #[error("the connection has more than {limit} watches")]
     TooManyWatches {
@@ -115,6 +112,9 @@ pub enum CloseReason {
         /// The limit.
         limit: usize,
     },
+    /// The node needs memory, and the connection is among the largest holders, with these bytes.
+    #[error("the memory for clients is short, and the connection holds {0} bytes of it")]
+    MemoryFull(usize),
 }
 
 impl CloseReason {
