@@ -159,7 +159,7 @@ impl Script<'_> {
             .run_until(limit, |cluster| missing_pairs(cluster, size) == 0)
     }
 
-    fn traffic(&mut self) {
+    fn traffic(&self) {
         let span = self.cluster.now().since(self.scenario_start);
         let node_seconds = span.as_secs_f64() * self.size as f64;
         let bytes = self.cluster.counts.bytes as f64 / node_seconds;
