@@ -63,6 +63,8 @@ impl Leader {
                 let new = voters::majority(node, new)?;
                 return self.change_quorums(node, new);
             }
+            // Quorums with other weights need not intersect the current ones, even among the same
+            // voters. So this change takes a joint configuration, too (Raft §6).
             Change::Quorums(_) => {
                 let new = current.after(change)?.phases().cloned();
                 return self.change_quorums(node, new.expect("the change has set them"));

@@ -117,7 +117,7 @@ impl<K: Ord + Copy, V> QueueMap<K, V> {
     }
 }
 
-// The gaps are no part of the value.
+// Comparisons and hashes ignore the gaps.
 impl<K: Ord + Copy, V: PartialEq> PartialEq for QueueMap<K, V> {
     fn eq(&self, other: &Self) -> bool {
         self.iter().eq(other.iter())

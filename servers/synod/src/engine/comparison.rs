@@ -186,7 +186,7 @@ impl Engine {
         let Some((_, parts)) = self.shared.lock().comparisons.inbox.take_if(is_this) else {
             return Ok(());
         };
-        // This node has never agreed with a majority, so its first content may be no schema.
+        // This node has never agreed with a majority, so its first content may be data.
         if self
             .shared
             .lock()

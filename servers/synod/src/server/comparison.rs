@@ -67,8 +67,8 @@ async fn use_frozen_states(members: Members<'_>) -> Option<()> {
     }
 }
 
-/// Asks for a comparison when the commands pause, and at doubling intervals after the start,
-/// because a replay is checked only up to the last one.
+/// Asks for a comparison when the commands pause, in a rollout, and at doubling intervals after
+/// the start, because a replay is checked only up to the last one.
 async fn record_early(endpoint: &Endpoint) {
     let (node, engine) = (&endpoint.node, &endpoint.gate.engine);
     for round in (1..u64::MAX).take_while(|_| engine.lock().comparisons.keeps_history) {

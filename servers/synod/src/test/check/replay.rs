@@ -83,7 +83,7 @@ where
         let copy: S = decode_state(&data.collect_bytes()?)?;
         let state = (copy.digest()?, encode_answer(&copy).unwrap_or_default());
 
-        // A warning alone is no failure: a sorted copy of a set is correct, and so is a full list.
+        // A warning alone passes: a sorted copy of a set is correct, and so is a full list.
         let (sender, warnings) = std::sync::mpsc::channel();
         let warn = move |text| drop(sender.send(format!("a node {text}")));
         let chunks = engine.app.comparable_bytes(Box::new(warn))?;
