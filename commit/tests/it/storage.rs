@@ -16,8 +16,11 @@ use synod_testkit::recording::unpack;
 use synod_testkit::texts::{assert_debug, assert_fails};
 use tempfile::TempDir;
 
-/// The directories that a release has written. The recording says what they contain.
-const RELEASED: &str = include_str!("../released/4cfb0ae/storages.txt");
+/// The directories that releases have written. Each recording says what they contain.
+const RELEASED: [&str; 2] = [
+    include_str!("../released/4cfb0ae/storages.txt"),
+    include_str!("../released/bb99846e/storages.txt"),
+];
 
 fn wal(directory: &TempDir) -> Wal {
     Wal::open(directory.path(), WalConfig::default()).unwrap().0
@@ -120,8 +123,14 @@ async fn a_full_disk_and_an_oversized_branch_vote_no() {
 
 #[tokio::test]
 async fn a_released_key_value_is_continued_and_refused_as_another_kind() {
+    for recording in RELEASED {
+        continue_key_value(recording).await;
+    }
+}
+
+async fn continue_key_value(recording: &str) {
     let directory = tempfile::tempdir().unwrap();
-    unpack(RELEASED, "key-value", directory.path());
+    unpack(recording, "key-value", directory.path());
     let refusal = NodeStorage::open(wal(&directory)).await.unwrap_err();
     assert!(refusal.to_string().contains("choose another directory"));
     assert!(!refusal.to_string().contains("a replicated log"));
@@ -150,8 +159,14 @@ async fn a_released_key_value_is_continued_and_refused_as_another_kind() {
 
 #[tokio::test]
 async fn a_released_node_storage_is_continued() {
+    for recording in RELEASED {
+        continue_node_storage(recording).await;
+    }
+}
+
+async fn continue_node_storage(recording: &str) {
     let directory = tempfile::tempdir().unwrap();
-    unpack(RELEASED, "node", directory.path());
+    unpack(recording, "node", directory.path());
     let id = |sequence| xid(sequence).transaction();
     let storage = NodeStorage::open(wal(&directory)).await.unwrap();
     let new = Record::Resolved(id(4), Decision::Abort);

@@ -41,8 +41,12 @@ async fn a_restart_with_a_slow_clock_repeats_nothing() {
 }
 
 async fn a_released_file_repeats_nothing() {
+    continue_file(include_str!("../released/4cfb0ae/file.txt")).await;
+    continue_file(include_str!("../released/bb99846e/file.txt")).await;
+}
+
+async fn continue_file(recording: &str) {
     let directory = tempdir().unwrap();
-    let recording = include_str!("../released/4cfb0ae/file.txt");
     unpack(recording, "ids", directory.path());
     let store = FileStore::open(&directory).unwrap();
     // Ten seconds before the recorded reservation, so the clock alone would lead into it.

@@ -110,7 +110,8 @@ fn only_mariadb(servers: &Arc<Servers>) -> Vec<Trial> {
         tables::delivery::limits_are_those_of_the_reference,
         tables::delivery::a_backward_step_of_the_clock_delays_no_key,
         tables::locks::a_failed_request_leaves_no_transaction_in_the_pool,
-        tables::released::all_tables_are_continued,
+        tables::released::the_tables_of_d84831b1_are_continued,
+        tables::released::the_tables_of_bb99846e_are_continued,
         tables::setups::a_transaction_may_read_an_aria_table,
         tables::setups::many_long_settlements_fit_the_packet,
     ]

@@ -21,7 +21,17 @@ pub(crate) async fn the_tables_of_4cfb0ae_are_continued(server: &mut TestServer)
 pub(crate) async fn the_tables_of_d84831b1_are_continued(server: &mut TestServer) {
     let first_message = 0xd955_0746_7e3c_4b79_aae4_08e5_f54b_e29e;
     continue_tables(server, "d84831b1", first_message).await;
-    change_log(server).await;
+    change_log(server, 9_879_140_953_259_063_876, 1).await;
+}
+
+pub(crate) async fn the_tables_of_bb99846e_are_continued(server: &mut TestServer) {
+    let first_message = 0x4415_f6d4_f0d9_4e0d_b56c_c552_e5f5_a7fb;
+    continue_tables(server, "bb99846e", first_message).await;
+    change_log(server, 9_827_053_498_597_345_897, 2).await;
+
+    let locks = open(store(&config(server)));
+    let free = locks.try_acquire("free", LONG).await.unwrap();
+    assert!(free.fence().token() > Token(9));
 }
 
 async fn continue_tables(server: &TestServer, release: &str, first_message: u128) {
@@ -141,19 +151,20 @@ async fn xa(server: &TestServer) {
     }
 }
 
-async fn change_log(server: &TestServer) {
+/// `ada` is the number of the change of that key.
+async fn change_log(server: &TestServer, log: u64, ada: u64) {
     execute(server, ChangeLog::SCHEMA).await;
     let users = ChangeLog::new("users");
-    let log = 9_879_140_953_259_063_876;
 
     let mut db = connect(server).await;
     let tx = db.transaction().await.unwrap();
     users.record(&tx, "new").await.unwrap();
     tx.commit().await.unwrap();
 
-    let known = Some(Version { log, number: 1 });
+    let known = Some(Version { log, number: ada });
     let mut changes: Changes<String> = users.changes(Arc::new(db), known).await.unwrap();
     changes.keys.sort();
-    assert_eq!(changes.latest, Version { log, number: 3 });
+    let number = ada + 2;
+    assert_eq!(changes.latest, Version { log, number });
     assert_eq!(changes.keys, ["bob", "new"]);
 }

@@ -61,6 +61,8 @@ fn main() -> ExitCode {
         released::a_holder_keeps_its_lock_and_tokens_grow,
         released::limiters_keep_their_usage,
         released::a_raised_bucket_keeps_its_mark,
+        released::a_bucket_remembers_a_step_of_the_clock,
+        released::a_primary_misses_the_replica_that_it_has_had,
         rules::both_connections_conform_with_the_documented_acl,
         rules::the_script_answers_and_wakes_as_the_reference_does,
         rules::a_release_wakes_one_waiter_and_skips_dead_clients,

@@ -34,6 +34,7 @@ async fn restore(release: &str) -> Redis {
 pub(crate) async fn a_holder_keeps_its_lock_and_tokens_grow() {
     locks("4cfb0ae", Token(7_258_118_402_860_702)).await;
     locks("d84831b1", Token(7_258_118_400_878_294)).await;
+    locks("bb99846e", Token(7_258_118_401_250_646)).await;
 }
 
 async fn locks(commit: &str, token: Token) {
@@ -53,6 +54,20 @@ async fn locks(commit: &str, token: Token) {
     assert_eq!(server.take(owner(2, 1)).await, Ok(Some(next)));
 }
 
+pub(crate) async fn a_primary_misses_the_replica_that_it_has_had() {
+    let redis = restore("bb99846e").await;
+    // The count belongs to one process of the server, which outlasts an upgrade of its clients.
+    let recorded: String = redis.query("HGET synod:server id");
+    let info: redis::InfoDict = redis.query("INFO server");
+    let present: String = info.get("run_id").unwrap();
+    let count: String = redis.query("HGET synod:server replicas");
+    let count = count.replace(&recorded, &present);
+    redis.run_with("HSET synod:server replicas", count.as_bytes());
+
+    let server = Direct::new(&redis.url());
+    server.refuses("hears 0 of its 1 replicas").await;
+}
+
 /// Returns a clock a minute after the recording, because usage ends with time.
 fn clock_for(redis: &Redis) -> ManualClock {
     let clock = ManualClock::new();
@@ -66,6 +81,7 @@ fn clock_for(redis: &Redis) -> ManualClock {
 pub(crate) async fn limiters_keep_their_usage() {
     limits("4cfb0ae").await;
     limits("d84831b1").await;
+    limits("bb99846e").await;
 }
 
 async fn limits(release: &str) {
@@ -86,11 +102,24 @@ async fn limits(release: &str) {
 }
 
 pub(crate) async fn a_raised_bucket_keeps_its_mark() {
-    let redis = restore("d84831b1").await;
-    let store = in_virtual_time(&redis, &clock_for(&redis), ("", ""));
-    let limiter = limiter(store, Quota::token_bucket(1000, PERIOD), Outage::Refuse);
+    for release in ["d84831b1", "bb99846e"] {
+        let redis = restore(release).await;
+        let store = in_virtual_time(&redis, &clock_for(&redis), ("", ""));
+        let limiter = limiter(store, Quota::token_bucket(1000, PERIOD), Outage::Refuse);
 
-    // Without the mark, the limiter would trust the lower count again, and leave almost all units.
-    let allowance = limiter.apply("bob", limit::Operation::Take(1)).await;
-    assert_eq!(allowance.unwrap().remaining, 489);
+        // Without the mark, the limiter would trust the lower count, and leave almost all units.
+        let allowance = limiter.apply("bob", limit::Operation::Take(1)).await;
+        assert_eq!(allowance.unwrap().remaining, 489);
+    }
+}
+
+pub(crate) async fn a_bucket_remembers_a_step_of_the_clock() {
+    let redis = restore("bb99846e").await;
+    let store = in_virtual_time(&redis, &clock_for(&redis), ("", ""));
+    let quota = Quota::token_bucket(10, Duration::from_secs(100));
+    let limiter = limiter(store, quota, Outage::Refuse);
+
+    // Without the mark, the return of the clock would refill 5 units.
+    let allowance = limiter.apply("cy", limit::Operation::Take(1)).await;
+    assert_eq!(allowance.unwrap().remaining, 3);
 }

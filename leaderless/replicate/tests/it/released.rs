@@ -1,5 +1,8 @@
 //! Journals that a release has written. The recording says what they contain.
 
+use std::net::TcpListener;
+use std::time::Duration;
+
 use synod_core::journal::Journal;
 use synod_core::mem::MemNetwork;
 use synod_core::{NodeId, Storage as _};
@@ -8,22 +11,29 @@ use synod_node::wal::{Wal, WalConfig};
 use synod_node::{Driver, Environment, Limits};
 use synod_quorum::ReadWriteQuorums;
 use synod_replicate::register::{Abd, Config, Record, Registers};
-use synod_replicate::{Copies, Server};
+use synod_replicate::{Copies, Server, ServerError};
 use synod_testkit::recorded;
 use synod_testkit::recording::unpack;
 use tempfile::TempDir;
 
 use crate::server::{LIMIT, join};
 
-fn directories(name: &str) -> TempDir {
+const RELEASES: [&str; 2] = ["d84831b1", "bb99846e"];
+
+fn directories(release: &str, name: &str) -> TempDir {
     let root = TempDir::new().unwrap();
-    unpack(&recorded!("d84831b1", "journals.txt"), name, root.path());
+    unpack(&recorded!(release, "journals.txt"), name, root.path());
     root
 }
 
 #[tokio::test]
 async fn servers_keep_concurrent_values_and_deletions() {
-    let root = directories("values");
+    for release in RELEASES {
+        values(directories(release, "values")).await;
+    }
+}
+
+async fn values(root: TempDir) {
     let start = async |name| {
         let node = Server::builder("released", name)
             .listen("127.0.0.1:0")
@@ -47,9 +57,37 @@ async fn servers_keep_concurrent_values_and_deletions() {
     }
 }
 
+/// Only the starts in both journals show that the copy is older. It cannot fill without "c".
+#[tokio::test]
+async fn a_peer_recognises_an_older_copy() {
+    let root = directories("bb99846e", "copy");
+    let listeners = [(); 3].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
+    let silent = listeners.each_ref().map(|it| it.local_addr().unwrap());
+    let list = |a, b| format!("a={a}, b={b}, c={}", silent[2]).parse().unwrap();
+    let start = async |name| {
+        let node = Server::builder("released", name).members(list(silent[0], silent[1]));
+        let node = node.listen("127.0.0.1:0");
+        node.start(root.path().join(name)).await.unwrap()
+    };
+    let b = start("b").await;
+    let a = start("a").await;
+    for server in [&a, &b] {
+        server.set_members(list(a.address(), b.address()));
+    }
+
+    a.ready(LIMIT).await.unwrap();
+    let copy = b.ready(Duration::from_millis(500)).await;
+    assert!(matches!(copy, Err(ServerError::Waiting(..))), "{copy:?}");
+}
+
 #[tokio::test]
 async fn registers_keep_their_values() {
-    let root = directories("registers");
+    for release in RELEASES {
+        registers(directories(release, "registers")).await;
+    }
+}
+
+async fn registers(root: TempDir) {
     let members = [1, 2].map(NodeId);
     let network = MemNetwork::new(1024);
     let mut nodes = Vec::new();

@@ -12,18 +12,32 @@ use crate::support::{Ensemble, call, data, until};
 const SETTINGS: &str =
     "extendedTypesEnabled=true\nenforceQuota=true\nznode.container.checkIntervalMs=50";
 
+const RELEASES: [&str; 2] = ["d84831b1", "bb99846e"];
+
 #[test]
 fn a_standalone_server_continues() {
-    continues("standalone", &[], "synod.protocol=raft");
+    for release in RELEASES {
+        continues(release, "standalone", &[], "synod.protocol=raft");
+    }
 }
 
 #[test]
 fn an_ensemble_continues() {
-    continues("ensemble", &[1], "standaloneEnabled=false");
+    for release in RELEASES {
+        continues(release, "ensemble", &[1], "standaloneEnabled=false");
+    }
 }
 
-fn continues(name: &str, participants: &[u64], setting: &str) {
-    let recording = recorded!("d84831b1", "servers.txt");
+#[test]
+fn an_ensemble_keeps_the_weights_that_its_file_lacks() {
+    let settings = "standaloneEnabled=false\nreconfigEnabled=true";
+    let ensemble = continues("bb99846e", "weighted", &[1], settings);
+    let list = String::from_utf8(data(&mut ensemble.client(1), "/zookeeper/config")).unwrap();
+    assert!(list.contains("group.1=1\nweight.1=2"), "{list}");
+}
+
+fn continues(release: &str, name: &str, participants: &[u64], setting: &str) -> Ensemble {
+    let recording = recorded!(release, "servers.txt");
     let mut ensemble = Ensemble::new(participants, &format!("{SETTINGS}\n{setting}"));
     unpack(&recording, name, &ensemble.directory(1));
     ensemble.start(1);
@@ -58,6 +72,7 @@ fn continues(name: &str, participants: &[u64], setting: &str) {
     ensemble.start(1);
     let mut client = ensemble.client(1);
     assert_eq!(data(&mut client, "/late/queue/0000000001"), b"new");
+    ensemble
 }
 
 /// Resumes a recorded session, and repeats its login.

@@ -18,8 +18,10 @@ use synod::store::Store as _;
 use synod_testkit::capture::Capture;
 use synod_testkit::recorded;
 use synod_testkit::recording::unpack;
+use tempfile::TempDir;
 use tokio::task::JoinSet;
 
+use crate::released::LATER;
 use crate::support::PATIENCE;
 
 const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
@@ -120,10 +122,8 @@ async fn a_decree_survives_the_restart_of_all_nodes() {
     let first = with_nodes(root.path(), &NODES[..2], machine, propose(&red)).await;
     assert!(matches!(first, single::Event::Won(_)), "{first:?}");
 
-    let released = tempfile::tempdir().unwrap();
-    let recording = recorded!("d84831b1", "journals.txt");
-    unpack(&recording, "decree", released.path());
-    for root in [root.path(), released.path()] {
+    let released = LATER.map(|release| unpack_journals(release, "decree"));
+    for root in released.iter().chain([&root]).map(TempDir::path) {
         // Only the disk of node 2 knows of the first value.
         let second = with_nodes(root, &[NODES[2], NODES[1]], machine, propose(&blue)).await;
         assert!(
@@ -135,16 +135,20 @@ async fn a_decree_survives_the_restart_of_all_nodes() {
 
 #[tokio::test]
 async fn released_registers_are_continued() {
-    let root = tempfile::tempdir().unwrap();
-    let recording = recorded!("d84831b1", "journals.txt");
-    unpack(&recording, "registers", root.path());
+    for root in LATER.map(|release| unpack_journals(release, "registers")) {
+        with_nodes(root.path(), &NODES[..2], registers, async |node| {
+            let store = RegisterLocks::new(node);
+            for name in ["early", "late"] {
+                assert_eq!(store.read(name).await.unwrap().value, name);
+                assert_eq!(store.write(name, 1, "new".into()).await, Ok(true));
+            }
+        })
+        .await;
+    }
+}
 
-    with_nodes(root.path(), &NODES[..2], registers, async |node| {
-        let store = RegisterLocks::new(node);
-        for name in ["early", "late"] {
-            assert_eq!(store.read(name).await.unwrap().value, name);
-            assert_eq!(store.write(name, 1, "new".into()).await, Ok(true));
-        }
-    })
-    .await;
+fn unpack_journals(release: &str, name: &str) -> TempDir {
+    let root = TempDir::new().unwrap();
+    unpack(&recorded!(release, "journals.txt"), name, root.path());
+    root
 }

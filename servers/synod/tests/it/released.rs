@@ -22,10 +22,14 @@ use crate::fake::{Command, Disk};
 use crate::support::*;
 
 /// The releases with a recorded cluster, its file, and whether its nodes have names.
-const CLUSTERS: [(&str, &str, bool); 2] = [
+const CLUSTERS: [(&str, &str, bool); 3] = [
     ("4cfb0ae", "logs.txt", false),
     ("d84831b1", "named.txt", true),
+    ("bb99846e", "named.txt", true),
 ];
+
+/// The releases with named nodes, durable states, stores and journals.
+pub(crate) const LATER: [&str; 2] = ["d84831b1", "bb99846e"];
 
 /// So long that no unit returns during a test.
 const PERIOD: Duration = Duration::from_hours(100 * 24);
@@ -118,9 +122,42 @@ async fn a_backup_becomes_a_new_cluster() {
 /// A node would also start if it could not read the file `members`, which has the name.
 #[tokio::test]
 async fn a_directory_keeps_the_name_of_its_node() {
-    let cluster = Cluster::unpack(&recorded!("d84831b1", "named.txt"), "raft", true);
-    let mistaken = cluster.node(2).data(cluster.site.data(1));
-    soon(refuses(mistaken, "belongs to the node node-1")).await;
+    for release in LATER {
+        let cluster = Cluster::unpack(&recorded!(release, "named.txt"), "raft", true);
+        let mistaken = cluster.node(2).data(cluster.site.data(1));
+        soon(refuses(mistaken, "belongs to the node node-1")).await;
+    }
+}
+
+/// The copy has a later start than its peers know, so only its own mark shows that it is older.
+#[tokio::test]
+async fn an_older_copy_abstains_until_it_has_caught_up() {
+    let recording = recorded!("bb99846e", "voters.txt");
+    join_all(PROTOCOLS.map(async |protocol| {
+        let cluster = Cluster::unpack(&recording, &format!("copy/{protocol}"), true);
+        let starts = [3, 2].map(|id| serve(cluster.node(id).protocol(protocol)));
+        let servers = soon(join_all(starts)).await;
+        let admin = cluster.client().build_admin().unwrap();
+        let mark = ("abstains".to_owned(), 1);
+        let details = async || admin.details(servers[0].node().node().0).await;
+        eventually(async || details().await.is_ok_and(|it| it.counters.contains(&mark))).await;
+        stop_all(&servers).await;
+        cluster.count_on(protocol).await;
+    }))
+    .await;
+}
+
+#[tokio::test]
+async fn a_voter_with_most_of_the_weight_leads_alone() {
+    let recording = recorded!("bb99846e", "voters.txt");
+    join_all([Protocol::Raft, Protocol::Zab].map(async |protocol| {
+        let cluster = Cluster::unpack(&recording, &format!("weights/{protocol}"), true);
+        let heavy = soon(serve(cluster.node(1).protocol(protocol))).await;
+        wait_for(heavy.node(), |it| it.leader == Some(it.node)).await;
+        heavy.shutdown().await.unwrap();
+        cluster.count_on(protocol).await;
+    }))
+    .await;
 }
 
 fn database(recording: &str, id: u64) -> Disk {
@@ -137,7 +174,11 @@ fn database(recording: &str, id: u64) -> Disk {
 
 #[tokio::test]
 async fn a_durable_state_keeps_its_version_timer_and_feed() {
-    let recording = recorded!("d84831b1", "durable.txt");
+    join_all(LATER.map(durable_state)).await;
+}
+
+async fn durable_state(release: &str) {
+    let recording = recorded!(release, "durable.txt");
     let add = |row: &str| Command::Add(row.into());
     let history = [
         add("early"),
@@ -174,6 +215,27 @@ async fn a_durable_state_keeps_its_version_timer_and_feed() {
     join_all([continue_on(databases), continue_on(Default::default())]).await;
 }
 
+/// The founder would stop if the cluster had no origin, or one with another digest.
+#[tokio::test]
+async fn a_late_founder_with_the_imported_rows_is_accepted() {
+    let recording = recorded!("bb99846e", "import.txt");
+    let site = Site::new(3);
+    unpack(&recording, "logs", site.root.path());
+    let late = Disk::default();
+    late.lock().committed.rows = vec!["imported".into()];
+    late.lock().has_data = Some(true);
+    let disks = [database(&recording, 1), database(&recording, 2), late];
+
+    let cluster = MemoryCluster::new(3);
+    let started = cluster.start(|id, node| {
+        let database = disks[id as usize - 1].open();
+        node.data(site.data(id)).start_durable(database)
+    });
+    for server in soon(started).await.unwrap().iter().map(patient) {
+        assert_eq!(server.query(&()).await.unwrap(), "imported v1 late");
+    }
+}
+
 fn unpack_service(release: &str, name: &str) -> Site {
     let site = Site::new(1);
     unpack(&recorded!(release, "services.txt"), name, site.root.path());
@@ -182,26 +244,29 @@ fn unpack_service(release: &str, name: &str) -> Site {
 
 #[tokio::test]
 async fn a_store_keeps_its_records() {
-    let site = unpack_service("d84831b1", "store");
-    let server = site.node(1).start(Records::default()).await.unwrap();
-    let store = patient(&server);
-    for name in ["early", "late"] {
-        assert_eq!(store.read(name).await.unwrap().value, name);
-        assert_eq!(store.write(name, 1, "new".into()).await, Ok(true));
+    for release in LATER {
+        let site = unpack_service(release, "store");
+        let server = site.node(1).start(Records::default()).await.unwrap();
+        let store = patient(&server);
+        for name in ["early", "late"] {
+            assert_eq!(store.read(name).await.unwrap().value, name);
+            assert_eq!(store.write(name, 1, "new".into()).await, Ok(true));
+        }
     }
 }
 
 #[tokio::test]
 async fn holders_keep_their_locks_and_tokens_grow() {
-    join_all([locks("4cfb0ae", Token(5)), locks("d84831b1", Token(4))]).await;
+    let tokens = [("4cfb0ae", 5, 6), ("d84831b1", 4, 6), ("bb99846e", 4, 33)];
+    join_all(tokens.map(|(release, early, late)| locks(release, Token(early), Token(late)))).await;
 }
 
-async fn locks(release: &str, early: Token) {
+async fn locks(release: &str, early: Token, late: Token) {
     let site = unpack_service(release, "locks");
     let service = LockService::start(site.node(1)).await.unwrap();
     service.server().ready(PATIENCE).await.unwrap();
     let locks = open_locks(service.backend());
-    for (name, token) in [("early", early), ("late", Token(6))] {
+    for (name, token) in [("early", early), ("late", late)] {
         assert_says(
             locks.try_acquire(name, PATIENCE).await,
             &format!("{name:?}"),
@@ -212,12 +277,12 @@ async fn locks(release: &str, early: Token) {
         assert_eq!(outcome, Ok(Outcome::Granted(token)));
     }
     let held = locks.acquire("new", PATIENCE).await.unwrap();
-    assert!(held.fence().token() > Token(6));
+    assert!(held.fence().token() > late);
 }
 
 #[tokio::test]
 async fn limiters_keep_their_usage() {
-    join_all(["4cfb0ae", "d84831b1"].map(limits)).await;
+    join_all(["4cfb0ae", "d84831b1", "bb99846e"].map(limits)).await;
 }
 
 async fn limits(release: &str) {

@@ -9,22 +9,32 @@ use synod_testkit::recorded;
 use super::{DEFAULTS, Tables};
 use crate::support::*;
 
-pub(crate) async fn all_tables_are_continued(stock: &mut Stock) {
-    stock.run(&recorded!("d84831b1", "database.sql")).await;
-    let tables = Tables::create(stock, DEFAULTS).await;
-    outbox(&tables).await;
-    inbox_and_barrier(&tables).await;
-    receipts(stock).await;
+pub(crate) async fn the_tables_of_d84831b1_are_continued(stock: &mut Stock) {
+    let dead_letter = 0xeb2c_1bdd_7999_9f0b_7d24_7e7b_ce86_807e;
+    continue_tables(stock, "d84831b1", dead_letter, 0x5bff_b8b5_3f16_f3cc).await;
 }
 
-async fn outbox(tables: &Tables) {
+pub(crate) async fn the_tables_of_bb99846e_are_continued(stock: &mut Stock) {
+    let dead_letter = 0x3896_017d_bf2c_435c_81e5_7a30_71b4_b450;
+    continue_tables(stock, "bb99846e", dead_letter, 0x225f_15af_6bfb_4901).await;
+}
+
+async fn continue_tables(stock: &mut Stock, release: &str, dead_letter: u128, counter: u128) {
+    stock.run(&recorded!(release, "database.sql")).await;
+    let tables = Tables::create(stock, DEFAULTS).await;
+    outbox(&tables, dead_letter).await;
+    inbox_and_barrier(&tables).await;
+    receipts(stock, counter).await;
+}
+
+async fn outbox(tables: &Tables, dead_letter: u128) {
     tables.add("a", "new").await;
     assert_eq!(tables.drain().await, ["failed", "unfetched", "new"]);
 
     let store = &tables.store;
     let dead = store.dead_letters("default", None).await.unwrap().remove(0);
     assert_eq!(&*dead.reason, "refused");
-    assert_eq!(dead.message.id.0, 0xeb2c_1bdd_7999_9f0b_7d24_7e7b_ce86_807e);
+    assert_eq!(dead.message.id.0, dead_letter);
     assert_eq!(dead.message.headers, [("origin".into(), "released".into())]);
 
     let retried = store.resolve("default", dead.message.number, Resolution::Retry);
@@ -49,13 +59,13 @@ async fn inbox_and_barrier(Tables { pool, .. }: &Tables) {
     tx.commit().await.unwrap();
 }
 
-async fn receipts(stock: &Stock) {
+async fn receipts(stock: &Stock, counter: u128) {
     stock.xa.create().await.unwrap();
     let (_, branch) = stock.prepared(&[ADD]).await;
     let new = branch.receipt().unwrap();
     assert_eq!(branch.finish(Decision::Commit).await, Completion::Done);
 
-    let first = 0x5bff_b8b5_3f16_f3cc << 64;
+    let first = counter << 64;
     for receipt in [first, first + 1, new] {
         assert_eq!(stock.xa.outcome(receipt).await, Ok(Some(Decision::Commit)));
     }
