@@ -1,24 +1,32 @@
 //! Ports on loopback, and requests to them.
 
 use std::io::{self, Read as _, Write as _};
-use std::net::{SocketAddr, TcpStream};
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::net::{SocketAddr, TcpStream, UdpSocket};
+use std::ops::Range;
+use std::sync::Mutex;
 use std::time::Duration;
 
 use socket2::{Domain, Socket, Type};
 
 use crate::wait::PATIENCE;
 
-/// Returns a free port below those of outgoing connections, so that it stays free during a restart.
+/// The ports of tests. Those of outgoing connections are higher, and those of examples lower.
+const PORTS: Range<u16> = 12_000..32_000;
+
+/// The number of ports that a process reserves at once.
+const BLOCK: u16 = 50;
+
+static RESERVED: Mutex<Reserved> = Mutex::new(Reserved::new());
+
+/// Returns a free TCP port that no other call returns, in any process, until this process ends.
+/// The port therefore stays free before its server starts, and during a restart.
 pub fn free_port() -> u16 {
-    static NEXT: AtomicU32 = AtomicU32::new(0);
-    loop {
-        let offset = std::process::id() % 50 * 400 + NEXT.fetch_add(1, Ordering::Relaxed);
-        let port = (12_000 + offset % 20_000) as u16;
-        if is_free(port) {
-            return port;
-        }
-    }
+    RESERVED.lock().unwrap().next_port()
+}
+
+/// Reserves consecutive ports as [`free_port`] does, for a program that looks for free ones itself.
+pub fn reserve_ports() -> Range<u16> {
+    RESERVED.lock().unwrap().reserve_block()
 }
 
 /// Returns `127.0.0.1:PORT` with a [`free_port`].
@@ -74,6 +82,64 @@ impl Response {
             status: head[9..12].parse().unwrap(),
             head: head.into(),
             body: body.into(),
+        }
+    }
+}
+
+/// The blocks of ports that one process has reserved.
+struct Reserved {
+    /// A UDP socket at the first port of each block. The kernel gives that port to one process at a
+    /// time, also frees it after a crash, and leaves the TCP port of the same number free.
+    locks: Vec<UdpSocket>,
+    unused: Range<u16>,
+}
+
+impl Reserved {
+    const fn new() -> Self {
+        Self {
+            locks: Vec::new(),
+            unused: 0..0,
+        }
+    }
+
+    fn next_port(&mut self) -> u16 {
+        loop {
+            match self.unused.find(|port| is_free(*port)) {
+                Some(port) => return port,
+                None => self.unused = self.reserve_block(),
+            }
+        }
+    }
+
+    fn reserve_block(&mut self) -> Range<u16> {
+        // Processes begin at different blocks, because the children of an ended one may still run.
+        let blocks = PORTS.step_by(BLOCK.into());
+        let count = blocks.len();
+        let skipped = std::process::id() as usize % count;
+        let mut blocks = blocks.cycle().skip(skipped).take(count);
+        let lock = blocks.find_map(|first| UdpSocket::bind(("127.0.0.1", first)).ok());
+        let lock = lock.expect("the running tests need fewer ports than `PORTS` has");
+
+        let first = lock.local_addr().unwrap().port();
+        self.locks.push(lock);
+        first..first + BLOCK
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn two_programs_get_different_ports_before_any_server_listens() {
+        let mut programs = [Reserved::new(), Reserved::new()];
+        let mut ports = BTreeSet::new();
+        for _ in 0..=BLOCK {
+            for program in &mut programs {
+                assert!(ports.insert(program.next_port()));
+            }
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Three temporary processes of `synod-bank store`.
 
-use std::net::TcpListener;
+use std::net::{TcpListener, UdpSocket};
 
 use tempfile::TempDir;
 use tokio::process::{Child, Command};
@@ -14,19 +14,28 @@ pub(crate) struct Cluster {
     directory: TempDir,
     peers: Vec<String>,
     clients: Vec<String>,
+    /// A UDP socket at each port, by which other demonstrations see that the port is taken.
+    _reserved: Vec<UdpSocket>,
 }
 
 impl Cluster {
     pub(crate) fn start() -> Result<Self> {
         // Outgoing connections use higher ports, so they cannot take one while its node is down.
-        let first = 10_000 + std::process::id() % 1000 * 8;
-        let addresses = (first..20_000).map(|port| format!("127.0.0.1:{port}"));
-        let mut free = addresses.filter(|address| TcpListener::bind(address).is_ok());
+        let reserve = |port| {
+            let address = format!("127.0.0.1:{port}");
+            let socket = UdpSocket::bind(&address).ok()?;
+            TcpListener::bind(&address).ok()?;
+            Some((address, socket))
+        };
+        let free = (10_100..12_000).filter_map(reserve).take(2 * NODES);
+        let (free, reserved): (Vec<_>, _) = free.unzip();
+        let mut free = free.into_iter();
         let mut cluster = Self {
             nodes: Vec::new(),
             directory: TempDir::new()?,
             peers: free.by_ref().take(NODES).collect(),
-            clients: free.take(NODES).collect(),
+            clients: free.collect(),
+            _reserved: reserved,
         };
         for node in 0..NODES {
             cluster

@@ -15,7 +15,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 pub(super) fn run() -> Outcome {
     let directory = tempfile::tempdir()?;
     // Outgoing connections use higher ports, so they cannot take one while its node is down.
-    let ports = (21_000..24_000).filter(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok());
+    let ports = (8_500..9_000).filter(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok());
     let peers: String = (1..=3)
         .zip(ports)
         .map(|(node, port)| format!("{node}=127.0.0.1:{port},"))

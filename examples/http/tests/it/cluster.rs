@@ -1,7 +1,6 @@
 //! The processes, and requests to them.
 
 use std::net::{SocketAddr, TcpStream};
-use std::sync::atomic::{AtomicU16, Ordering::Relaxed};
 
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
@@ -11,10 +10,7 @@ use synod_testkit::wait::until;
 
 /// Starts three nodes and waits until all are ready.
 pub(crate) fn start() -> LocalCluster {
-    // Each cluster has a range of its own, below the ports of outgoing connections, which could
-    // take the port of a node while it is down. Browsers refuse some ports below 7000.
-    static NEXT: AtomicU16 = AtomicU16::new(0);
-    let port = 7000 + (std::process::id() % 30) as u16 * 100 + NEXT.fetch_add(20, Relaxed);
+    let port = net::reserve_ports().start;
     let cluster = LocalCluster::start(env!("CARGO_BIN_EXE_synod-http").into(), port).unwrap();
     for id in LocalCluster::IDS {
         wait_until_ready(cluster.address(id));

@@ -1,14 +1,12 @@
 //! The nodes as processes. All of them are stopped in any case: they are killed when [`Cluster`] is
 //! dropped, and end by themselves when the pipe to them closes.
 
-use core::sync::atomic::{AtomicU64, Ordering};
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
-use std::net::TcpListener;
+use std::net::{TcpListener, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::sync::Arc;
-use std::sync::LazyLock;
+use std::sync::{Arc, Mutex};
 
 use synod::Protocol;
 use synod_core::NodeId;
@@ -211,19 +209,19 @@ impl Cluster {
 ///
 /// If there are too few free ports.
 pub fn free_ports(count: u64) -> Result<Vec<u16>, String> {
-    const LOWEST: u64 = 10_000;
-    const HIGHEST: u64 = 32_000;
-    // Calls continue one sequence: the ports of an earlier call look free while their nodes are down.
-    static NEXT: LazyLock<AtomicU64> = LazyLock::new(|| AtomicU64::new(fresh_seed()));
-    let mut held = BTreeMap::new();
-    for _ in 0..10_000 {
-        let port = LOWEST + NEXT.fetch_add(1, Ordering::Relaxed) % (HIGHEST - LOWEST);
-        let port = u16::try_from(port).unwrap_or(u16::MAX);
-        if let Ok(listener) = TcpListener::bind(("127.0.0.1", port)) {
-            held.insert(port, listener);
+    // The port of a node looks free while the node is down. A UDP socket with the same number
+    // shows later calls and other demonstrations that the port is taken.
+    static RESERVED: Mutex<Vec<UdpSocket>> = Mutex::new(Vec::new());
+    let mut ports = Vec::new();
+    for port in 10_100..12_000 {
+        if let Ok(socket) = UdpSocket::bind(("127.0.0.1", port))
+            && TcpListener::bind(("127.0.0.1", port)).is_ok()
+        {
+            RESERVED.lock().expect("no holder panics").push(socket);
+            ports.push(port);
         }
-        if held.len() as u64 == count {
-            return Ok(held.into_keys().collect());
+        if ports.len() as u64 == count {
+            return Ok(ports);
         }
     }
     Err("found no free ports on 127.0.0.1".into())

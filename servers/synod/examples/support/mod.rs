@@ -19,7 +19,7 @@ pub(crate) struct Site {
 impl Site {
     pub(crate) fn new(nodes: u64) -> Outcome<Self> {
         // These ports are below those of outgoing connections, which would otherwise take one now and then.
-        let free = (17_000..20_000).filter(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok());
+        let free = (9_500..10_000).filter(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok());
         let ports = free.take(2 * (nodes as usize + 2)).collect();
         Ok(Self {
             nodes,
