@@ -216,6 +216,18 @@ pub(crate) async fn all_ready<S>(servers: &[Server<S>]) {
     }
 }
 
+/// Waits until the founding is complete. The voters agree on the key of their cluster beside the
+/// log, and two followers may have no link yet, so all nodes can be ready earlier.
+pub(crate) async fn all_founded<S>(servers: &[Server<S>]) {
+    for server in servers {
+        eventually(async || {
+            let report = server.node().report().await.unwrap();
+            report.cluster.is_some() && report.links.len() == servers.len() - 1
+        })
+        .await;
+    }
+}
+
 pub(crate) async fn stop_all<S>(servers: &[Server<S>]) {
     for server in servers {
         server.shutdown().await.unwrap();

@@ -15,8 +15,8 @@ use synod_testkit::wait::eventually;
 use crate::balancer::{Balancer, Tunnel};
 use crate::pods::Pods;
 use crate::support::{
-    Counters, PATIENCE, Site, all_ready, assert_members, assert_says, fails_with, serve, soon,
-    stop_all, with_tls,
+    Counters, PATIENCE, Site, all_founded, all_ready, assert_members, assert_says, fails_with,
+    serve, soon, stop_all, with_tls,
 };
 
 fn client(builder: ClientBuilder) -> Client<Counters> {
@@ -41,6 +41,7 @@ async fn cluster(name: &str, nodes: u64, count: u64) -> (Site, Vec<Server<Counte
         client.submit("n".into()).await.unwrap();
     }
     all_ready(&servers).await;
+    all_founded(&servers).await;
     (site, servers)
 }
 
@@ -119,15 +120,10 @@ async fn a_connection_through_a_balancer_is_kept_whichever_node_it_meets() {
     let balancer = Balancer::start(&[site.server(1)]).await;
     let builder = ClientBuilder::new("orders", &balancer.address).security(Tunnel);
     let client = builder.connect::<Counters>().await.unwrap();
-    // The client keeps no spare connection to a node that has closed one.
-    eventually(async || {
-        let has_asked_again = balancer.requests() >= 2;
-        if !has_asked_again && balancer.connections() == 1 {
-            balancer.close_all();
-        }
-        has_asked_again
-    })
-    .await;
+    // The client keeps no spare connection to a node that has closed one. It greets that node again
+    // only if it has the key; otherwise it may still wait for the greetings that choose its cluster.
+    balancer.close_all();
+    eventually(async || balancer.requests() >= 2).await;
     balancer.point_at(&[1, 2, 3].map(|id| site.server(id)));
     for _ in 0..30 {
         client.with_timeout(PATIENCE).query("n").await.unwrap();

@@ -16,7 +16,7 @@ use synod_testkit::wait::eventually;
 
 use crate::fake::Disk;
 use crate::pods::Log;
-use crate::support::{Counters, PATIENCE, Site};
+use crate::support::{Counters, PATIENCE, Site, all_founded};
 
 type Scene = fn(Log) -> LocalBoxFuture<'static, ()>;
 
@@ -158,14 +158,14 @@ async fn stops<S>(log: &Log, server: Server<S>) {
     ));
 }
 
-/// Returns the servers of a new cluster once all are ready and have its key.
+/// Returns the servers of a new cluster once all are ready, and have its key and their links.
 async fn cluster(log: &Log, site: &Site) -> Vec<Server<Counters>> {
     let servers = site.found(|builder| log.of(builder, "event")).await;
     for server in &servers {
         let ready = server.ready(PATIENCE).await;
         ready.unwrap_or_else(|error| panic!("{error}: {}", log.text()));
-        eventually(async || server.node().report().await.unwrap().cluster.is_some()).await;
     }
+    all_founded(&servers).await;
     servers
 }
 

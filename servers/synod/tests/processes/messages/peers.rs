@@ -32,8 +32,10 @@ pub(super) async fn missing_founder(log: Log) {
     let site = Site::new(2);
     refused(&log, site.node(2).found(true).founder_timeout(SHORT)).await;
     // A name with an empty label fails without a query to a name server.
-    let pod = named(&site, "p0", &format!("p0={}", free_address())).listen("p0..:1");
-    refused(&log, pod.founder_timeout(Duration::from_secs(1))).await;
+    let pod = || named(&site, "p0", &format!("p0={}", free_address())).listen("p0..:1");
+    // A node whose first attempt outlasts the time-out fails without this event.
+    refused(&log, pod().founder_timeout(SHORT)).await;
+    wait(&log, vec![pod()], "waits until it can listen").await;
 }
 
 pub(super) async fn wrong_lists(log: Log) {
