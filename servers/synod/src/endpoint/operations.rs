@@ -83,13 +83,14 @@ impl Operations {
                 self.store(move |all| drop(all.remove(&id))).await
             }
             Operation::AddLearner(id) => {
-                self.change_learners(Change::AddLearner(id), |now| now.learners.contains(&id))
+                let is_done = |now: &Status| now.learners.contains(&id);
+                self.change_learners(id, Change::AddLearner(id), is_done)
                     .await
             }
             Operation::RemoveLearner(id) => {
                 let is_done =
                     |now: &Status| !now.learners.contains(&id) && !now.voters.contains(&id);
-                self.change_learners(Change::RemoveLearner(id), is_done)
+                self.change_learners(id, Change::RemoveLearner(id), is_done)
                     .await
             }
             Operation::Replace(old, new) => {
@@ -175,6 +176,7 @@ impl Operations {
     /// Proposes a change unless it is done. Never answers `Unfinished`, which clients of the first release do not know.
     async fn change_learners(
         &self,
+        learner: NodeId,
         change: Change,
         is_done: impl Fn(&Status) -> bool + Sync,
     ) -> Outcome {
@@ -197,7 +199,9 @@ impl Operations {
             Err(ProposeError::Refused(refusal)) => refusal,
             Err(_) => return Ok(Response::Unknown),
         };
-        if matches!(refusal, Refusal::BadChange { .. } | Refusal::Unsupported(_)) {
+        // ZAB names a voter instead while no quorum has caught up. A later attempt may succeed.
+        let is_bad = matches!(refusal, Refusal::BadChange { node, .. } if node == learner);
+        if is_bad || matches!(refusal, Refusal::Unsupported(_)) {
             return Err(refusal.into());
         }
         let leader = self

@@ -9,11 +9,13 @@ use synod::{
     AdminError, ClientBuilder, NodeId, Protocol, ReadLevel, RestoreOptions, SessionToken,
     StartError,
 };
+use synod_testkit::wait::eventually;
 
 use crate::balancer::Balancer;
+use crate::faults::{Gate, gated};
 use crate::support::{
-    Counters, PATIENCE, PROTOCOLS, Site, assert_members, assert_says, patient, refuses, serve,
-    soon, stop_all,
+    Counters, PATIENCE, PROTOCOLS, Site, all_founded, assert_members, assert_says, fails_with,
+    patient, refuses, serve, soon, stop_all,
 };
 
 async fn count(site: &Site) -> u64 {
@@ -105,6 +107,40 @@ async fn a_member_that_was_down_is_named_and_can_be_told_later() {
     assert!(uninformed.unwrap().is_empty());
     admin.replace(1, 2, site.address(2)).await.unwrap();
     assert_eq!(patient(&third).submit("n".into()).await, Ok(1));
+}
+
+#[tokio::test]
+async fn a_change_of_the_learners_waits_until_a_quorum_of_zab_has_caught_up() {
+    let site = Site::new(4);
+    let gates = [(); 3].map(|()| Gate::default());
+    let peers = String::from_iter((1..=3).map(|id| format!("{id}={},", site.address(id))));
+    let start = |(id, gate)| {
+        let node = site.node(id).peers(&peers).protocol(Protocol::Zab);
+        // An election would need the disk that this test holds.
+        let node = node.zab(|zab| zab.sync_limit(4 * PATIENCE));
+        serve(gated(node.found(true), gate, |_| true))
+    };
+    let servers = futures::future::join_all((1..).zip(&gates).map(start)).await;
+    all_founded(&servers).await;
+    let admin = site.admin();
+    let leader = admin.leader().await.unwrap().node.0 as usize - 1;
+    let [lagging, stopped] = [1, 2].map(|offset| (leader + offset) % 3);
+
+    let held = gates[lagging].lock().await;
+    patient(&servers[leader]).submit("n".into()).await.unwrap();
+    servers[stopped].shutdown().await.unwrap();
+    let has_noticed = async || servers[leader].node().report().await.unwrap().links.len() == 1;
+    eventually(has_noticed).await;
+    let hasty = admin.with_timeout(Duration::from_secs(1));
+    let add = async || match hasty.add_learner(4, site.address(4)).await {
+        Err(error @ AdminError::Refused { .. }) => panic!("the refusal is final: {error}"),
+        outcome => outcome,
+    };
+    fails_with(add, "has not caught up with the leader").await;
+
+    drop(held);
+    admin.add_learner(4, site.address(4)).await.unwrap();
+    assert_members(&admin, &[1, 2, 3], &[4]).await;
 }
 
 #[tokio::test]
