@@ -4,9 +4,7 @@ use core::fmt::Debug;
 use core::time::Duration;
 use std::env;
 
-use synod_sim::{
-    Campaign, Failure, ScenarioFactory, ShrinkBudget, Simulation, SystemUnderTest, test_shard,
-};
+use synod_sim::{Campaign, Failure, ScenarioFactory, ShrinkBudget, Simulation, SystemUnderTest};
 
 use crate::invariant::Violation;
 use crate::seeds;
@@ -70,9 +68,10 @@ impl<S: SystemUnderTest, A: ScenarioFactory<S>> Hunt<S, A> {
     fn shrinks(&self, base: &str) -> bool {
         let (_, failure) = self.first_failure(Campaign::new(base, BUDGET));
         let seed = failure.plan.seed;
+        // A limit of time would make the result depend on the load of the machine.
         let effort = ShrinkBudget {
             runs: 200,
-            time: Duration::from_secs(30),
+            time: Duration::MAX,
         };
         let shrunk = self.planted.shrink(seed, effort).expect("the seed fails");
         let (faults, operations) = shrunk.left();
@@ -99,10 +98,10 @@ impl<S: SystemUnderTest, A: ScenarioFactory<S>> Hunt<S, A> {
     }
 }
 
-/// Returns the bug that `SYNOD_BUG` names, or else one of `parts` shards of the bugs.
-pub fn selected<B: Debug>(parts: usize, bugs: impl IntoIterator<Item = B>) -> Vec<B> {
+/// Returns the bug that `SYNOD_BUG` names, or else all bugs.
+pub fn selected<B: Debug>(bugs: impl IntoIterator<Item = B>) -> Vec<B> {
     let Ok(name) = env::var("SYNOD_BUG") else {
-        return test_shard(parts, bugs);
+        return Vec::from_iter(bugs);
     };
     Vec::from_iter(bugs.into_iter().filter(|bug| format!("{bug:?}") == name))
 }

@@ -1,4 +1,4 @@
-//! A harness whose tests report themselves as ignored where a program that they need is missing.
+//! A harness whose tests can report themselves as ignored, with the reason.
 
 use core::time::Duration;
 use std::process::ExitCode;
@@ -54,6 +54,28 @@ pub fn needing<T, E: ToString>(
         let outcome = find().map(test);
         Ok(outcome.map_or_else(Completion::ignored_with, |()| Completion::Completed))
     })
+}
+
+/// Marks a test as `#[ignore = "reason"]` does: it runs only with `--include-ignored` or
+/// `--ignored`.
+pub fn ignored(reason: impl ToString + Send + 'static, trial: Trial) -> Trial {
+    let arguments = Arguments::from_args();
+    if arguments.include_ignored || arguments.ignored || arguments.list {
+        return trial.with_ignored_flag(true);
+    }
+    // The harness prints a reason only if the test itself returns one.
+    Trial::ignorable_test(trial.name(), move || Ok(Completion::ignored_with(reason)))
+}
+
+/// Returns a test that is [`ignored`] because it starts `server`. On request, it runs as one of
+/// [`needing`].
+pub fn on_server<T, E: ToString>(
+    server: &str,
+    name: impl Into<String>,
+    find: impl FnOnce() -> Result<T, E> + Send + 'static,
+    test: impl FnOnce(T) + Send + 'static,
+) -> Trial {
+    ignored(format!("needs {server}"), needing(name, find, test))
 }
 
 /// Runs a test on a runtime of its own, and fails it after 90 seconds.

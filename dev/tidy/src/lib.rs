@@ -9,13 +9,13 @@ extern crate alloc;
 
 mod copies;
 mod documents;
+mod folders;
 mod layers;
 mod lexer;
 mod manifests;
 mod modules;
 mod published;
 mod readmes;
-mod size;
 mod sources;
 mod tree;
 
@@ -46,6 +46,7 @@ pub const RULES: &[Rule] = &[
         manifests::dev_dependencies,
     ),
     rule("default features are small", manifests::default_features),
+    rule("cargo test leaves nothing out", manifests::tests),
     rule("only criterion runs benches", manifests::benches),
     rule("tokio is optional", manifests::tokio),
     rule("published crates carry their files", published::files),
@@ -64,8 +65,7 @@ pub const RULES: &[Rule] = &[
         readmes::named_directories,
     ),
     rule("only known foreign crates are exported", published::exports),
-    rule("the top level has known folders", size::folders),
-    rule("the tree does not grow", size::totals),
+    rule("the top level has known folders", folders::known),
     rule("files are short", sources::length),
     rule("no two modules need each other", modules::circles),
     rule("core imports downwards", modules::layers),
@@ -73,7 +73,7 @@ pub const RULES: &[Rule] = &[
     rule("the family has one time-out", copies::time_outs),
     rule("the family has one back-off", copies::back_offs),
     rule("no placeholders", sources::placeholders),
-    rule("no ignored tests", sources::ignored_tests),
+    rule("an ignored test has a reason", sources::ignored_tests),
     rule("no ignored documentation tests", sources::ignored_doc_tests),
     rule(
         "the README begins with the two commands",

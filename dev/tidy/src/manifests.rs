@@ -138,3 +138,28 @@ pub(crate) fn benches(tree: &Tree) -> Vec<String> {
     }
     complaints
 }
+
+/// Cargo does not report a target that it leaves out, so a new test there would pass by never
+/// running. Only the explorations and campaigns in `long` have a command of their own.
+pub(crate) fn tests(tree: &Tree) -> Vec<String> {
+    let mut complaints = Vec::new();
+    for package in tree.members() {
+        for kind in ["lib", "bin", "test"] {
+            let targets = match package.manifest.get(kind) {
+                Some(Value::Array(targets)) => targets.as_slice(),
+                Some(target) => core::slice::from_ref(target),
+                None => &[],
+            };
+            let is_long = |target: &&Value| target.get("name") == Some(&"long".into());
+            for target in targets.iter().filter(|target| !is_long(target)) {
+                for key in ["test", "doctest"] {
+                    if target.get(key) == Some(&false.into()) {
+                        let path = package.path("Cargo.toml");
+                        complaints.push(format!("{path}: `{kind}` has `{key} = false`"));
+                    }
+                }
+            }
+        }
+    }
+    complaints
+}

@@ -34,12 +34,12 @@ pub(crate) fn placeholders(tree: &Tree) -> Vec<String> {
     })
 }
 
-/// A test runs, or it is not there.
+/// Cargo prints the reason beside each test that it does not run.
 pub(crate) fn ignored_tests(tree: &Tree) -> Vec<String> {
     find(tree, &["ignore"], |line| {
         let bare: String = line.chars().filter(|c| !c.is_whitespace()).collect();
-        let attribute = bare.starts_with("#[ignore") || bare.contains(",ignore)]");
-        attribute.then_some("#[ignore]")
+        let lacks_reason = bare.contains("#[ignore]") || bare.contains(",ignore)]");
+        lacks_reason.then_some("write `#[ignore = \"reason\"]`")
     })
 }
 

@@ -11,7 +11,8 @@ use synod_testkit::wait::retry;
 
 fn main() -> ExitCode {
     trials::run(vec![
-        trials::needing(
+        trials::on_server(
+            "PostgreSQL",
             "postgres::an_operator_sees_and_breaks_a_lock",
             TestServer::programs,
             |_| operator(),

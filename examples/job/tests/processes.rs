@@ -27,17 +27,20 @@ fn main() -> ExitCode {
         TestServer::programs().map_err(|error| error.to_string())
     };
     trials::run(vec![
-        trials::needing(
+        trials::on_server(
+            "PostgreSQL",
             "postgres::the_job_stays_with_its_holder_through_a_promotion",
             TestServer::programs,
             |_| block_on(promotion()),
         ),
-        trials::needing(
+        trials::on_server(
+            "PostgreSQL and Redis",
             "postgres::the_job_stays_with_its_holder_through_a_fail_over_of_redis",
             both,
             |_| block_on(sentinel()),
         ),
-        trials::needing(
+        trials::on_server(
+            "PostgreSQL",
             "postgres::the_job_moves_on_and_the_late_write_is_refused",
             TestServer::programs,
             |_| demo(),

@@ -3,13 +3,19 @@
 // tests run on std, and helpers of tests fail like tests
 #![allow(clippy::unwrap_used, reason = "an example")]
 
+mod bad_inputs;
+mod balance;
 mod bounded;
 mod capped;
+mod diagram;
 mod golden;
 mod history;
 mod ketama;
 mod metadata;
 mod migration;
+mod partition_columns;
+mod partition_ranges;
+mod partition_rebalance;
 mod plan;
 mod plan_codec;
 mod properties;

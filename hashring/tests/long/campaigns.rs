@@ -54,14 +54,14 @@ fn all_nodes_have_the_same_map() {
 
 #[test]
 fn each_planted_bug_of_the_coordinator_is_found() {
-    for bug in selected(3, Bug::ALL) {
+    for bug in selected(Bug::ALL) {
         Hunt::new(bug, |bug| simulation(bug, None)).find_on_fresh_seeds(BUDGET);
     }
 }
 
 #[test]
 fn each_planted_bug_of_a_store_is_found() {
-    for mistake in selected(3, Mistake::ALL) {
+    for mistake in selected(Mistake::ALL) {
         let is_rare = matches!(mistake, Mistake::DoubledTasks | Mistake::OldMirror);
         let budget = if is_rare { RARE_BUDGET } else { BUDGET };
         Hunt::new(mistake, |mistake| simulation(None, mistake)).find_on_fresh_seeds(budget);

@@ -2,7 +2,7 @@
 //! without the bug passes the seed that finds it.
 
 use synod_paxos::log::planted::Bug;
-use synod_sim::{Kv, test_shard};
+use synod_sim::Kv;
 use synod_testkit::hunt::{BUDGET, Hunt, selected};
 use synod_testkit::invariant::NO_PANIC;
 
@@ -32,7 +32,7 @@ fn hunt(bug: Bug) -> Hunt<Cluster, Kv> {
 fn each_planted_bug_is_found() {
     let all = Bug::ALL.into_iter().chain(Bug::FAST);
     let frequent = all.filter(|bug| !BY_NAME.contains(bug) && !BY_STORY.contains(bug));
-    for bug in selected(4, frequent) {
+    for bug in selected(frequent) {
         for breach in hunt(bug).find_on_fresh_seeds(BUDGET) {
             // With this threshold, the rule returns two values only where none can have been
             // chosen. That breaks no log, but an assertion in the code that there is one value.
@@ -45,7 +45,6 @@ fn each_planted_bug_is_found() {
     }
 }
 
-/// Each commit tests one bug in three.
 #[test]
 fn a_failure_shrinks_to_what_it_needs() {
     let bugs = [
@@ -53,7 +52,7 @@ fn a_failure_shrinks_to_what_it_needs() {
         Bug::FirstVoteWins,
         Bug::ReadUnconfirmed,
     ];
-    for bug in test_shard(3, bugs) {
+    for bug in bugs {
         hunt(bug).assert_shrinks();
     }
 }

@@ -7,7 +7,6 @@ use synod_core::NodeId;
 use synod_core::replicated_log::Restored;
 use synod_paxos::log::{Config, MultiPaxos};
 use synod_quorum::{PaxosQuorums, Quorum};
-use synod_sim::test_shard;
 use synod_sim::topology::{Elections, Hindrance, Needs, Outcomes, Situation};
 
 fn sweep(
@@ -48,7 +47,7 @@ fn a_leader_is_elected_wherever_one_can_be() {
 #[test]
 fn a_leader_reaches_a_quorum_of_each_phase() {
     for phases in [(2, 4), (4, 2)] {
-        let outcomes = sweep(phases, test_shard(7, Situation::all(5)));
+        let outcomes = sweep(phases, Situation::all(5));
         assert_eq!(outcomes.wrong, [""; 0]);
     }
 }

@@ -6,10 +6,11 @@
 mod codec;
 mod evaluate;
 mod highest;
+mod intersect;
 mod load;
 mod minimal;
 mod quoracle;
-#[allow(dead_code, reason = "the slow tests use the rest")]
 mod reference;
 mod serde;
+mod tally;
 mod text;

@@ -2,7 +2,7 @@
 //! seeds, and Raft without the bug must pass the seed that shows it.
 
 use synod_raft::planted::{Bug, ChangeBug, LeaseBug};
-use synod_sim::{Campaign, Kv, test_shard};
+use synod_sim::{Campaign, Kv};
 use synod_testkit::hunt::{BUDGET, Hunt, selected};
 use synod_testkit::invariant::NO_PANIC;
 
@@ -22,7 +22,7 @@ fn hunt(bug: Bug) -> Hunt<Cluster, Kv> {
 
 #[test]
 fn each_planted_bug_is_found() {
-    for bug in selected(3, Bug::ALL) {
+    for bug in selected(Bug::ALL) {
         hunt(bug).find_on_fresh_seeds(BUDGET);
     }
 }
@@ -44,7 +44,7 @@ fn bugs_in_changes_of_the_voters_are_found() {
         };
         cluster.simulation()
     };
-    for bug in test_shard(3, bugs) {
+    for bug in bugs {
         let breach = Hunt::new(bug, simulation).find(changing_voters("voters", BUDGET));
         assert_ne!(breach.rule, NO_PANIC, "{breach}");
     }
@@ -72,7 +72,6 @@ fn bugs_in_leases_are_found() {
     }
 }
 
-/// Each commit tests one bug in three.
 #[test]
 fn a_failure_shrinks_to_what_it_needs() {
     let bugs = [
@@ -80,7 +79,7 @@ fn a_failure_shrinks_to_what_it_needs() {
         Bug::VoteNotPersisted,
         Bug::ReadUnconfirmed,
     ];
-    for bug in test_shard(3, bugs) {
+    for bug in bugs {
         hunt(bug).assert_shrinks();
     }
 }

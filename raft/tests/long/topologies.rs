@@ -6,7 +6,6 @@ use synod_core::NodeId;
 use synod_core::replicated_log::Restored;
 use synod_quorum::{Quorum, RaftQuorums};
 use synod_raft::{Config, Raft};
-use synod_sim::test_shard;
 use synod_sim::topology::{Elections, Hindrance, Needs, Outcomes, Situation, Topology};
 
 /// A Raft node votes only for a candidate whose log is at least as up to date as its own.
@@ -51,7 +50,7 @@ fn a_leader_is_elected_wherever_one_can_be() {
 #[test]
 fn a_leader_reaches_a_quorum_of_each_phase() {
     for (election, replication) in [(3, 4), (4, 2)] {
-        let situations = test_shard(7, Situation::all(5));
+        let situations = Situation::all(5);
         let outcomes = sweep(needs(election, replication), situations);
         assert_eq!(outcomes.wrong, [""; 0]);
     }

@@ -1,7 +1,7 @@
 //! Shows that the simulator detects bugs: it must find each planted bug within a budget of fresh
 //! seeds, and ZAB without the bug must pass the seed that shows it.
 
-use synod_sim::{Kv, test_shard};
+use synod_sim::Kv;
 use synod_testkit::hunt::{BUDGET, Hunt, selected};
 use synod_zab::planted::Bug;
 
@@ -19,12 +19,11 @@ fn hunt(bug: Bug) -> Hunt<Cluster, Kv> {
 
 #[test]
 fn each_planted_bug_is_found() {
-    for bug in selected(3, Bug::ALL) {
+    for bug in selected(Bug::ALL) {
         hunt(bug).find_on_fresh_seeds(BUDGET);
     }
 }
 
-/// Each commit tests one bug in three.
 #[test]
 fn a_failure_shrinks_to_what_it_needs() {
     let bugs = [
@@ -32,7 +31,7 @@ fn a_failure_shrinks_to_what_it_needs() {
         Bug::EpochNotPersisted,
         Bug::ReadUnconfirmed,
     ];
-    for bug in test_shard(3, bugs) {
+    for bug in bugs {
         hunt(bug).assert_shrinks();
     }
 }

@@ -5,7 +5,6 @@ use core::time::Duration;
 use synod_core::NodeId;
 use synod_core::replicated_log::Restored;
 use synod_quorum::{Quorum, RaftQuorums};
-use synod_sim::test_shard;
 use synod_sim::topology::{Elections, Hindrance, Needs, Outcomes, Situation};
 use synod_zab::{Config, ElectionKind, Zab};
 
@@ -46,7 +45,7 @@ fn a_leader_is_elected_wherever_one_can_be() {
 
 #[test]
 fn asking_all_elects_a_leader_wherever_one_can_be() {
-    let situations = test_shard(3, Situation::all(5));
+    let situations = Situation::all(5);
     let outcomes = sweep(ElectionKind::AskAll, (3, 3), situations);
     assert_eq!(outcomes.wrong, [""; 0]);
 }
@@ -55,7 +54,7 @@ fn asking_all_elects_a_leader_wherever_one_can_be() {
 fn a_leader_reaches_a_quorum_of_each_phase() {
     for kind in [ElectionKind::Fast, ElectionKind::AskAll] {
         for quorums in [(3, 4), (4, 2)] {
-            let outcomes = sweep(kind, quorums, test_shard(7, Situation::all(5)));
+            let outcomes = sweep(kind, quorums, Situation::all(5));
             assert_eq!(outcomes.wrong, [""; 0]);
         }
     }

@@ -22,7 +22,7 @@ const LONG: Duration = Duration::from_secs(60);
 
 fn with_server<F: Future<Output = ()> + 'static>(name: String, test: fn(TestServer) -> F) -> Trial {
     let run = move |_| block_on(Box::pin(test(TestServer::start().unwrap())));
-    trials::needing(name, TestServer::programs, run)
+    trials::on_server("PostgreSQL", name, TestServer::programs, run)
 }
 
 async fn ids_stay_unique_through_a_failover_and_a_data_loss(mut server: TestServer) {

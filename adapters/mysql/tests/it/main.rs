@@ -32,13 +32,13 @@ struct Servers {
 
 fn main() -> ExitCode {
     let mariadb = Arc::new(Servers {
-        name: "mariadb",
+        name: "MariaDB",
         find: TestServer::program,
         start: TestServer::start,
         pool: Pool::default(),
     });
     let mysql = Arc::new(Servers {
-        name: "mysql",
+        name: "MySQL",
         find: TestServer::mysql_program,
         start: TestServer::start_mysql,
         pool: Pool::default(),
@@ -130,6 +130,7 @@ impl Servers {
         };
         let servers = Arc::clone(self);
         let run = move |_| servers.pool.lend(|| (servers.start)().unwrap(), test);
-        trials::needing(format!("{}::{name}", self.name), self.find, run)
+        let name = format!("{}::{name}", self.name.to_lowercase());
+        trials::on_server(self.name, name, self.find, run)
     }
 }

@@ -178,7 +178,8 @@ fn trial(
         server
     };
     let run = move |()| pool.lend(|| TestServer::start().unwrap(), test);
-    trials::needing(format!("postgres::{name}"), || find_programs(name), run)
+    let find = || find_programs(name);
+    trials::on_server("PostgreSQL", format!("postgres::{name}"), find, run)
 }
 
 fn find_programs(test: &str) -> Result<(), Box<dyn std::error::Error>> {

@@ -1,7 +1,6 @@
 //! PgBouncer in transaction mode.
 
 use std::fs;
-use std::net::TcpListener;
 
 use synod_commit::xa::ResourceManager as _;
 use synod_testkit::process::Process;
@@ -17,11 +16,7 @@ const ROTATING: &str =
 
 async fn start(server: &TestServer, mode: &str) -> (Process, Config) {
     let direct = config(server);
-    let port = TcpListener::bind("127.0.0.1:0")
-        .unwrap()
-        .local_addr()
-        .unwrap()
-        .port();
+    let port = synod_testkit::net::free_port();
     let settings = format!(
         "[databases]
         postgres = host=127.0.0.1 port={} user=postgres password={}

@@ -83,7 +83,7 @@ fn main() -> ExitCode {
 }
 
 fn trial(name: &str, test: impl AsyncFnOnce() + Send + 'static) -> Trial {
-    trials::needing(format!("redis::{name}"), process::find, |()| {
+    trials::on_server("Redis", format!("redis::{name}"), process::find, |()| {
         trials::block_on(test())
     })
 }

@@ -1,7 +1,6 @@
 //! Processes of `redis-server` that end with their values.
 
 use std::fs::{self, File};
-use std::net::TcpListener;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
@@ -23,8 +22,7 @@ pub(crate) fn find() -> Result<(), String> {
 }
 
 pub(crate) fn free_ports<const N: usize>() -> [u16; N] {
-    let listeners = [(); N].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
-    listeners.map(|listener| listener.local_addr().unwrap().port())
+    [(); N].map(|()| synod_testkit::net::free_port())
 }
 
 pub(crate) struct Redis {

@@ -1,7 +1,20 @@
 //! Tests of the public interface.
 #![allow(clippy::unwrap_used, reason = "a panic is how they fail")]
 
+/// Defines the enum `Fault`, and the table `RULES` of the rule that each fault breaks. The variants
+/// after the semicolon have no row.
+macro_rules! faults {
+    ($($fault:ident => $rule:ident),+; $($others:tt)*) => {
+        #[derive(Clone, Copy, PartialEq, Debug)]
+        enum Fault { $($fault,)+ $($others)* }
+
+        const RULES: &[(Fault, &str)] = &[$((Fault::$fault, rule::$rule)),+];
+    };
+}
+
 mod apply_queue;
+mod broken_storage;
+mod broken_transport;
 mod client;
 mod client_reads;
 mod client_service;

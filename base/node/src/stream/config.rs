@@ -151,7 +151,7 @@ impl fmt::Debug for StreamConfig {
 /// | connections in their handshake | 64 | [`max_pending_handshakes`](Self::max_pending_handshakes) |
 /// | peers | 1024 | [`max_peers`](Self::max_peers) |
 ///
-/// `base/node/tests/long_memory/stream.rs` measures this at the allocator.
+/// `base/node/tests/memory/stream.rs` measures this at the allocator.
 #[derive(Clone, Debug)]
 #[must_use = "nothing is built before `build`"]
 pub struct StreamConfigBuilder {

@@ -109,7 +109,7 @@ impl Default for WalConfig {
 /// | the index | one item (about 100 bytes) for 64 KiB of live entries and for each change of stamp; 16 bytes for each piece of a snapshot (256 KiB, or a smaller staged chunk) |
 /// | open files | 12 for any number of segments, and a reserve of 16 for all logs of the process (see [`OsDirectory`](super::OsDirectory)) |
 ///
-/// `base/node/tests/long_memory/wal.rs` measures this at the allocator.
+/// `base/node/tests/memory/wal.rs` measures this at the allocator.
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct WalConfigBuilder {

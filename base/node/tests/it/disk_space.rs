@@ -13,7 +13,6 @@ use synod_core::{LogIndex, NodeId, ReadLevel, Refusal, Storage};
 use synod_node::wal::sim_files::SimFiles;
 use synod_node::wal::{Directory, File, Wal, WalConfig};
 use synod_node::{Config, Handle, ProposeError};
-use synod_sim::test_shard;
 use synod_testkit::records::{snapshot_id, whole_snapshot};
 use synod_testkit::storage::put;
 use synod_testkit::wait::eventually;
@@ -131,7 +130,7 @@ async fn the_space_after_a_snapshot_does_not_count_the_previous_one() {
 
 #[tokio::test]
 async fn a_crash_loop_on_a_full_disk_without_a_reserve_takes_no_more_space() {
-    for seed in test_shard(2, [1, 2]) {
+    for seed in [1, 2] {
         let mut volume = Volume::of(sim_files(seed), 8 * MIB);
         let wal = volume.open();
         // The second write leaves zeros, which are all that a start can free.
@@ -151,7 +150,7 @@ async fn a_crash_loop_on_a_full_disk_without_a_reserve_takes_no_more_space() {
 
 #[tokio::test]
 async fn a_batch_that_fills_the_disk_leaves_room_for_the_next_start() {
-    for seed in test_shard(2, [1, 2]) {
+    for seed in [1, 2] {
         let volume = Volume::of(sim_files(seed), MIB);
         let wal = volume.open();
         let batch = Batch::from_iter((1..=12).map(|index| put(index, 100_000)));

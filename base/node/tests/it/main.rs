@@ -38,9 +38,14 @@ mod stream_tcp;
 mod stream_tls;
 mod tls_messages;
 mod tls_trust;
+mod wal_crash;
 mod wal_direct;
 mod wal_disk;
+mod wal_exact;
 mod wal_files;
 mod wal_hooks;
-#[allow(dead_code, reason = "the slow tests use the rest")]
+mod wal_inspect;
+mod wal_loads;
+mod wal_rot;
+mod wal_segments;
 mod wal_support;

@@ -6,7 +6,6 @@ use synod_core::machine::{Rng, mix};
 use synod_core::replicated_log::MemoryLog;
 use synod_node::wal::sim_files::{Fault, SimFiles};
 use synod_node::wal::{Engine, PlantedBug};
-use synod_sim::test_shard;
 use synod_testkit::cases;
 use synod_testkit::storage::put;
 
@@ -161,7 +160,7 @@ fn tell_all_of(workload: &Workload, seed: u64, fault: Fault, plant: Option<Plant
 
 /// The quick tests take one of these logs, and the long ones all.
 fn all_well(seeds: core::ops::Range<u64>, fault: Fault) {
-    for seed in test_shard(cases!(4, 1), seeds) {
+    for seed in seeds.step_by(cases!(4, 1)) {
         tell_all(seed, fault, None).unwrap();
     }
 }
@@ -218,7 +217,7 @@ pub(crate) fn tell_starts(seed: u64, batches: usize, plant: Option<PlantedBug>) 
 
 #[test]
 fn a_crash_at_any_operation_of_the_start_after_a_crash_loses_nothing() {
-    for seed in test_shard(2, [60, 61]) {
+    for seed in 60..cases!(61, 62) {
         let cut = tell_starts(seed, cases!(2, 8), None).unwrap();
         println!("{cut} starts cut short");
         assert!(cut > cases!(100, 1000), "{cut}");
@@ -287,7 +286,7 @@ fn with_a_long_write() -> Workload {
 
 #[test]
 fn no_fault_around_a_padded_block_loses_anything_acknowledged() {
-    for fault in test_shard(cases!(3, 1), [Fault::Crash, Fault::Fail, Fault::Full]) {
+    for fault in [Fault::Crash, Fault::Fail, Fault::Full] {
         tell_all_of(&with_a_long_write(), 0, fault, None).unwrap();
     }
 }

@@ -13,8 +13,6 @@ use synod_core::replicated_log::{Entries, Entry, LogLoaded, LogRecord};
 use synod_core::{Encode, GroupId, LogIndex};
 use synod_node::wal::sim_files::{Fault, SimFiles};
 use synod_node::wal::{Engine, OpenReport, WalConfig};
-use synod_sim::test_shard;
-use synod_testkit::cases;
 use synod_testkit::records::{snapshot_id, snapshot_meta, stage};
 use synod_testkit::storage::{activate, load_chunk, load_entries, put, put_entries};
 
@@ -452,7 +450,7 @@ fn a_long_torn_end_is_cut_to_its_last_byte() {
 #[test]
 fn a_record_far_behind_proves_that_a_bad_one_was_durable() {
     // The header of the proof begins `before` bytes before the boundary.
-    for before in test_shard(cases!(4, 1), [0, 1, 10, 20, 32, 33, 34]) {
+    for before in [0, 1, 10, 20, 32, 33, 34] {
         let (files, mut engine) = fresh_wide();
         write(&mut engine, [state(5)]);
         let bad = frames_of(&files, FIRST)[1].clone();

@@ -9,7 +9,6 @@ use synod_core::replicated_log::{LogRecord, SnapshotSource};
 use synod_core::{Encode, GroupId};
 use synod_node::wal::sim_files::SimFiles;
 use synod_node::wal::{PlantedBug, Reader};
-use synod_sim::test_shard;
 use synod_testkit::cases;
 use synod_testkit::storage::{load_chunk, load_entries, put};
 
@@ -102,7 +101,7 @@ pub(crate) fn flip_all(seed: u64, plant: Option<PlantedBug>) -> Result<(), Strin
 
 #[test]
 fn a_flipped_bit_changes_nothing_or_is_named() {
-    for seed in test_shard(cases!(6, 1), 0..6) {
+    for seed in 0..cases!(1, 6) {
         flip_all(seed, None).unwrap();
     }
 }

@@ -13,7 +13,6 @@ use synod_core::replicated_log::{
 };
 use synod_node::wal::sim_files::{Moment, SimFiles};
 use synod_node::wal::{Engine, PlantedBug};
-use synod_sim::test_shard;
 use synod_testkit::records::{self, snapshot_id, snapshot_meta};
 use synod_testkit::storage::compact;
 
@@ -410,6 +409,7 @@ fn flip_every_bit(plant: Option<PlantedBug>, noted: bool) -> Checked<[usize; 3]>
     Ok([bits, refused, cut])
 }
 
+#[test]
 fn no_flipped_bit_of_a_small_log_goes_unnoticed() {
     let noted = flip_every_bit(None, true).unwrap();
     let alone = flip_every_bit(None, false).unwrap();
@@ -418,23 +418,16 @@ fn no_flipped_bit_of_a_small_log_goes_unnoticed() {
     assert!(alone[0] >= 10_000 && alone[1] >= 5_000 && alone[2] >= 500);
 }
 
-/// Each commit runs one of these searches, and `SYNOD_SHARD=all` runs every one. The seed 2 uses
-/// direct writes.
+/// The seed 2 uses direct writes.
 #[test]
-fn no_crash_loses_anything_and_no_damage_goes_unnoticed() {
-    let searches: [fn(); 5] = [
-        || no_crash_within_bounds_loses_anything_acknowledged(1),
-        || no_crash_within_bounds_loses_anything_acknowledged(2),
-        || no_crashes_of_three_lives_in_a_row_lose_anything_acknowledged(1),
-        || no_crashes_of_three_lives_in_a_row_lose_anything_acknowledged(2),
-        no_flipped_bit_of_a_small_log_goes_unnoticed,
-    ];
-    test_shard(5, searches)
-        .into_iter()
-        .for_each(|search| search());
+fn no_crash_loses_anything() {
+    for seed in [1, 2] {
+        no_crash_within_bounds_loses_anything_acknowledged(seed);
+        no_crashes_of_three_lives_in_a_row_lose_anything_acknowledged(seed);
+    }
 }
 
-/// The searches would have noticed. Each commit tests a third of the bugs, and `SYNOD_SHARD=all` tests every one.
+/// The searches would have noticed.
 #[test]
 fn exploration_catches_the_planted_bugs() {
     let (little, everything) = (&little(10), &everything());
@@ -451,7 +444,7 @@ fn exploration_catches_the_planted_bugs() {
         (PlantedBug::CutAnything, little, &[]),
         (PlantedBug::IgnoreGaps, little, &[]),
     ];
-    for (plant, workload, bounds) in test_shard(3, bugs) {
+    for (plant, workload, bounds) in bugs {
         // With bounds, the search crashes direct writes. Without, it flips bits.
         let found = match bounds {
             [] => flip_every_bit(Some(plant), true).err(),

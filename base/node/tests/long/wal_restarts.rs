@@ -4,7 +4,6 @@
 use synod_core::machine::Rng;
 use synod_core::replicated_log::{LogRecord, SnapshotSource};
 use synod_node::wal::sim_files::{Fault, SimFiles};
-use synod_sim::test_shard;
 use synod_testkit::records::{snapshot_id, stage};
 use synod_testkit::storage::put;
 
@@ -130,7 +129,7 @@ impl Stopped {
 
 #[test]
 fn no_fault_of_a_start_that_continues_a_segment_loses_a_record() {
-    for seed in test_shard(2, [1, 2]) {
+    for seed in [1, 2] {
         let log = Stopped::new(seed, put(1, 600), put(2, 10));
         log.check_faults();
         drop(open(&log.files, None).unwrap());
@@ -140,7 +139,7 @@ fn no_fault_of_a_start_that_continues_a_segment_loses_a_record() {
 
 #[test]
 fn a_start_without_room_for_the_copy_begins_a_new_segment() {
-    for seed in test_shard(2, [1, 2]) {
+    for seed in [1, 2] {
         let log = Stopped::new(seed, put(1, 600), put(2, 10));
         log.fill_disk();
         log.check_faults();
@@ -153,7 +152,7 @@ fn a_start_without_room_for_the_copy_begins_a_new_segment() {
 /// deleted the obsolete segment at once, a loss of power could leave neither of them.
 #[test]
 fn a_start_does_not_rely_on_a_name_that_is_not_durable() {
-    for seed in test_shard(2, [1, 2]) {
+    for seed in [1, 2] {
         let state = LogRecord::State(vec![7; SEGMENT as usize / 2].into());
         Stopped::new(seed, state, put(1, 10)).check_faults();
     }

@@ -1,7 +1,7 @@
 //! Campaigns in the simulator.
 
 use synod_commit::protocol::planted::Bug;
-use synod_sim::{Campaign, Simulation, Summary, test_shard};
+use synod_sim::{Campaign, Simulation, Summary};
 use synod_testkit::hunt::Hunt;
 use synod_testkit::seeds;
 
@@ -80,7 +80,7 @@ fn the_simulation_finds_planted_bugs() {
         (Bug::RefusalAloneNotRemembered, 0),
     ];
     // The seeds are fixed, since other ones can take half a minute to reach the rarest bug.
-    for (bug, acceptors) in test_shard(7, bugs) {
+    for (bug, acceptors) in bugs {
         let simulation = |bug| {
             let system = System {
                 bug,

@@ -2,8 +2,6 @@
 
 use core::fmt::Debug;
 
-use synod_sim::test_shard;
-
 use super::search::{Limits, Report, Space, search};
 use crate::invariant::NO_PANIC;
 
@@ -82,12 +80,11 @@ impl Script {
     }
 }
 
-/// Asserts that the machine violates no invariant, from one in three of the setups
-/// ([`test_shard`]). Each search sees `states` states, unless the environment sets other
-/// [limits](Limits::from_env).
+/// Asserts that the machine violates no invariant, from each of the setups. Each search sees
+/// `states` states, unless the environment sets other [limits](Limits::from_env).
 pub fn assert_safe<S: Setup>(setups: &[S], states: usize) {
     println!("| setup | {} |", Report::COLUMNS);
-    for setup in test_shard(3, setups) {
+    for setup in setups {
         let report = run(setup, None, Limits::from_env(states));
         println!("| {} | {report} |", setup.name());
         report.assert_no_violation(&setup.name());

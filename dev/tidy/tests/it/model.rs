@@ -79,6 +79,10 @@ categories.workspace = true
 [lib]
 bench = false
 
+[[test]]
+name = "long"
+test = false
+
 [package.metadata.docs.rs]
 all-features = true
 
@@ -146,6 +150,8 @@ tokio = { version = \"1\", optional = true }
     }
     let words = "// todo! dbg! #[ignore]\nfn my_todo() { \"unimplemented!()\"; }\n";
     tree.put("base/core/src/words.rs", words);
+    let ignored = "#[test]\n#[ignore = \"needs Redis\"]\nfn f() {}\n";
+    tree.put("base/core/src/ignored.rs", ignored);
     let named = "//! See `src/words.rs`, `raft/src/lib.rs` and `lib.rs`.\n";
     tree.put("base/core/src/named.rs", named);
     let own = "#[cfg(feature = \"tokio\")]\nmod tokio;\npub use tokio::TokioClock;\n";

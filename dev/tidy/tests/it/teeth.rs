@@ -19,14 +19,14 @@ const CASES: &[Case] = &[
         "queue/ belongs in",
     ),
     (
-        "the tree does not grow",
-        |tree| tree.put("raft/tests/it.rs", "\n".repeat(394_000)),
-        "lines of Rust",
+        "cargo test leaves nothing out",
+        |tree| replace(tree, "raft/Cargo.toml", "[lib]", "[lib]\ndoctest = false"),
+        "raft/Cargo.toml: `lib` has `doctest = false`",
     ),
     (
-        "the tree does not grow",
-        |tree| tree.put("raft/notes.md", "a ".repeat(95_000)),
-        "words of Markdown",
+        "cargo test leaves nothing out",
+        |tree| replace(tree, "raft/Cargo.toml", "\"long\"", "\"slow\""),
+        "raft/Cargo.toml: `test` has `test = false`",
     ),
     (
         "the contents list each page",
@@ -422,13 +422,8 @@ const CASES: &[Case] = &[
         "base/core/src/a.rs:1",
     ),
     (
-        "no ignored tests",
-        |tree| {
-            tree.put(
-                "base/core/src/a.rs",
-                "#[test]\n#[ignore = \"slow\"]\nfn f() {}",
-            )
-        },
+        "an ignored test has a reason",
+        |tree| tree.put("base/core/src/a.rs", "#[test]\n#[ignore]\nfn f() {}"),
         "base/core/src/a.rs:2",
     ),
     (

@@ -43,7 +43,7 @@ fn main() -> ExitCode {
     ];
     let parts =
         (0..steps::PARTS).flat_map(|part| [(Savings::MariaDb, part), (Savings::MySql, part)]);
-    for (savings, part) in synod_sim::test_shard(2 * steps::PARTS, parts) {
+    for (savings, part) in parts {
         let name = format!("a_kill_at_any_step_is_all_or_nothing::{part}");
         all.push(trial(savings, &name, move || steps::run(savings, part)));
     }
@@ -58,7 +58,12 @@ fn trial(savings: Savings, name: &str, test: impl FnOnce() + Send + 'static) -> 
         })
     };
     let name = format!("{savings}::and_postgres::{name}").to_lowercase();
-    trials::needing(name, find, move |_| test())
+    trials::on_server(
+        &format!("PostgreSQL and {savings}"),
+        name,
+        find,
+        move |_| test(),
+    )
 }
 
 /// The tests share their machine, so recovery gets more than its stated time.

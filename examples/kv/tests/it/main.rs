@@ -1,8 +1,10 @@
 //! Tests of the program from the outside: the real binary, real processes, loopback.
 #![allow(clippy::unwrap_used, reason = "tests fail loudly")]
 
+mod command_line;
 mod demo;
+mod members;
+mod monitoring;
 mod rights;
 mod service;
-#[allow(dead_code, reason = "the slow tests use the rest")]
 mod support;

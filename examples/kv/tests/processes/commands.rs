@@ -9,10 +9,9 @@ use crate::trial::Settings;
 use crate::{pods, upgrade};
 
 const USAGE: &str = "\
-cargo test -p synod-kv --test long_service -- COMMAND
+cargo test -p synod-kv --test processes -- COMMAND
 
   --upgrade PROGRAM   upgrade a cluster of the released program under load
-  --roll-back PROGRAM upgrade from 4cfb0ae, return to it, upgrade again, and give names
   --record PROGRAM    record the released program in tests/released
   --empty-volumes N   empty the volumes of N StatefulSets at seeded times
   --measure baseline|hung-leader|transfer|graceful-stop ROUNDS
@@ -22,12 +21,11 @@ cargo test -p synod-kv --test long_service -- COMMAND
 pub(crate) fn run(words: &[&str], settings: Settings) -> Option<Result<(), String>> {
     Some(match words {
         ["--upgrade", program] => with_released(program, settings, upgrade::live),
-        ["--roll-back", program] => with_released(program, settings, upgrade::roll_back::run),
         ["--empty-volumes", count] => empty_volumes(count, settings),
         ["--record", program] => with_released(program, settings, upgrade::record::run),
         ["--measure", what, count] => measure(what, count, settings),
         [
-            "--upgrade" | "--roll-back" | "--empty-volumes" | "--record" | "--measure",
+            "--upgrade" | "--empty-volumes" | "--record" | "--measure",
             ..,
         ] => Err(USAGE.into()),
         _ => return None,

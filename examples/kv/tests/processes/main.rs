@@ -1,7 +1,7 @@
 //! Tests of the service with real processes and real faults: kills, pauses, bad networks and bad
 //! disks. Clients record all operations, and the checker of `synod-sim` verifies the history.
 //!
-//! `cargo test -p synod-kv --test long_service`; README.md has the requirements.
+//! `cargo test -p synod-kv --test processes -- --include-ignored`; README.md has the requirements.
 //! `SYNOD_SEED` repeats a schedule, `SYNOD_SECONDS` makes the load of each trial longer,
 //! `SYNOD_PROTOCOL` chooses what the nodes run.
 //!
@@ -51,6 +51,7 @@ use std::sync::atomic::Ordering;
 
 use libtest_mimic::{Arguments, Completion, Failed, Trial};
 use synod_core::machine::mix;
+use synod_testkit::trials::ignored;
 
 use plan::Kind;
 use planted_bugs::{PLANTED_BUGS, PlantedBug};
@@ -335,10 +336,17 @@ fn trials(settings: Settings) -> Vec<Trial> {
         .chain(demo::trials())
         .chain(replace::trials(settings))
         .chain(upgrade::replay::trials(settings))
+        .chain(upgrade::roll_back::trials(settings))
         .chain(disaster::trials(settings))
         .chain(storages::trials(settings))
         .chain(planted_bugs)
         .chain(tls::trials(raft))
+        .map(|trial| {
+            ignored(
+                "runs a cluster under faults; these trials take 4 minutes",
+                trial,
+            )
+        })
         .collect()
 }
 

@@ -18,9 +18,8 @@ use synod_sim::linear::{KvAction, KvOp, Verdict};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use crate::operator::{self, MACHINES};
 use crate::trial::{self, PATIENCE, PEACE, Settings, WRITES};
-use crate::{load, machine};
+use crate::{load, machine, operator};
 use controller::StatefulSet;
 use manifest::name;
 
@@ -30,8 +29,7 @@ const NAME: &str = "a_statefulset_loses_nothing";
 const VETERAN: u64 = 900;
 
 pub(crate) fn trials(settings: Settings) -> impl Iterator<Item = Trial> {
-    let protocols = synod_sim::test_shard(MACHINES.len(), MACHINES).into_iter();
-    protocols.map(move |protocol| operator::trial(NAME, settings.on(protocol), play))
+    operator::trials(NAME, settings, play).into_iter()
 }
 
 /// Goes through the procedures of the manual.

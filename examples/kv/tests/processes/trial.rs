@@ -134,7 +134,7 @@ pub(crate) fn run(spec: &Spec, settings: Settings, env: &[(&str, &str)]) -> Resu
     };
     Err(format!(
         "{why}\nkept: {}\nthe same schedule again: SYNOD_PROTOCOL={} SYNOD_SEED={} SYNOD_SECONDS={} \
-         cargo test -p synod-kv --test long_service -- {}",
+         cargo test -p synod-kv --test processes -- --include-ignored {}",
         dir.keep().display(),
         settings.protocol,
         settings.seed,

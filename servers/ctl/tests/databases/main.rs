@@ -10,7 +10,7 @@ use std::process::{Command, ExitCode};
 
 use synod_postgres::{Connector, TestServer};
 use synod_testkit::process::Outcome;
-use synod_testkit::trials::{self, block_on, needing, plain};
+use synod_testkit::trials::{self, block_on, on_server, plain};
 use tokio_postgres::{Client, NoTls};
 
 fn main() -> ExitCode {
@@ -25,12 +25,14 @@ fn main() -> ExitCode {
         block_on(outbox::on_mysql(&server.url()));
     };
     trials::run(vec![
-        needing(
+        on_server(
+            "PostgreSQL",
             "postgres::dead_letters_sagas_and_branches_are_resolved",
             TestServer::programs,
             on_postgres,
         ),
-        needing(
+        on_server(
+            "MariaDB",
             "mariadb::dead_letters_are_resolved",
             synod_mysql::TestServer::program,
             on_mariadb,

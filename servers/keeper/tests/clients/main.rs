@@ -29,7 +29,7 @@ use std::path::Path;
 use std::process::{Command, ExitCode};
 
 use synod_testkit::trials;
-use synod_testkit::trials::needing;
+use synod_testkit::trials::{needing, on_server};
 
 const JARS: &str = "/usr/share/java";
 
@@ -38,7 +38,9 @@ const JVM_OPTIONS: [&str; 3] = ["-Xmx256m", "-XX:TieredStopAtLevel=1", "-XX:+Use
 
 fn main() -> ExitCode {
     let with = |find: fn() -> Result<(), String>| {
-        move |name: &str, test: fn()| needing(name, find, move |()| test())
+        move |name: &str, test: fn()| {
+            on_server("ZooKeeper's programs", name, find, move |()| test())
+        }
     };
     let mut all = trials![with(curator::find);
         curator::lock_and_latch_never_have_two_holders_on_zab,
@@ -61,7 +63,11 @@ fn main() -> ExitCode {
         disk::find,
         disk::a_full_disk_refuses_new_data_and_keeps_sessions,
     ));
-    all.extend(trials![with(page::find_browser); page::any_text_stays_text,]);
+    all.push(needing(
+        "page::any_text_stays_text",
+        page::find_browser,
+        |()| page::any_text_stays_text(),
+    ));
     all.extend(trials![with(page::commands::find); page::commands::have_zookeepers_fields,]);
     trials::run(all)
 }

@@ -43,16 +43,19 @@ enum Chart {
 }
 
 #[test]
+#[ignore = "runs processes for 15 s"]
 fn bitnamis_chart_grows_and_shrinks() {
     grow_and_shrink(Bitnami);
 }
 
 #[test]
+#[ignore = "runs processes for 30 s"]
 fn pravegas_operator_grows_and_shrinks() {
     grow_and_shrink(Pravega);
 }
 
 #[test]
+#[ignore = "runs processes for 20 s"]
 fn altinitys_manifest_grows_and_shrinks() {
     grow_and_shrink(Altinity);
 }

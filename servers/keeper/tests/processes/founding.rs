@@ -96,6 +96,7 @@ fn an_empty_majority_founds_nothing_beside_data_and_the_survivor_recovers_on_req
 }
 
 #[test]
+#[ignore = "runs processes for 15 s"]
 fn servers_that_each_outweigh_the_other_in_their_own_files_have_one_quorum() {
     let heavy = |id| format!("group.1=1:2\nweight.{id}=9");
     let mut ensemble = Ensemble::new(&[1, 2], &heavy(2));

@@ -336,6 +336,7 @@ fn read_only_client(ensemble: &Ensemble, id: u64) -> Client {
 }
 
 #[test]
+#[ignore = "runs processes for 15 s"]
 fn a_server_without_a_quorum_serves_reads_also_after_a_restart() {
     let settings = "readonlymode.enabled=true\nminSessionTimeout=3000";
     let mut ensemble = Ensemble::started(&[1, 2], settings);

@@ -62,7 +62,7 @@ fn main() -> ExitCode {
 }
 
 fn with_zookeeper(name: &str, test: fn(Installation)) -> trials::Trial {
-    trials::needing(name, Installation::find, test)
+    trials::on_server("ZooKeeper", name, Installation::find, test)
 }
 
 /// The scripts, and random runs whose seeds never change.

@@ -1,7 +1,8 @@
 //! Servers and clients in one process, on real directories and loopback TCP.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
-#[allow(dead_code, reason = "`long_processes` uses the rest")]
+mod check;
+#[allow(dead_code, reason = "`processes` uses the rest")]
 mod fake;
 mod in_memory;
 mod journal;

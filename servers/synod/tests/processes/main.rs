@@ -1,5 +1,5 @@
 //! The tests of clusters that wait for many elections, restarts and time-outs:
-//! `cargo test -p synod --test long_processes`.
+//! `cargo test -p synod --test processes`.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 mod admin;

@@ -1,5 +1,4 @@
-//! Explores the machine without planted bugs, which must violate no invariant. Each commit runs one
-//! setup in three.
+//! Explores the machine without planted bugs, which must violate no invariant.
 
 use std::collections::HashSet;
 

@@ -2,7 +2,6 @@
 //! all nodes must follow one leader, have the same log, and resolve all requests.
 
 use synod_core::{NodeId, Role};
-use synod_sim::test_shard;
 use synod_testkit::explore::{Action, Setup as _, World};
 use synod_zab::PeerState;
 use synod_zab::planted::Bug;
@@ -137,7 +136,6 @@ const CHANGE: Budget = NONE.changes(1).crashes(1);
 const READ: Budget = NONE.crashes(1).reads(1);
 const QUIT: Budget = NONE.quits(1).stands(1).slows(1);
 
-/// Each commit runs one setup in three.
 #[test]
 fn from_every_state_all_come_together() {
     let setups = [
@@ -161,7 +159,7 @@ fn from_every_state_all_come_together() {
         (FORWARDING, READ),
         (OBSERVED, PART),
     ];
-    for (setup, budget) in test_shard(3, setups) {
+    for (setup, budget) in setups {
         let trouble = lasting_trouble(Setup { budget, ..setup });
         assert_eq!(trouble, None, "{}", setup.name);
     }

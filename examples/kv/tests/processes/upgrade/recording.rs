@@ -66,7 +66,7 @@ impl Recording {
 
     pub(super) fn save(&self, protocol: &str) {
         let mut text = String::from(
-            "# Written by `cargo test -p synod-kv --test long_service -- --record RELEASED-PROGRAM`\n",
+            "# Written by `cargo test -p synod-kv --test processes -- --record RELEASED-PROGRAM`\n",
         );
         text += &self.files;
         for Packet { from, at, bytes } in &self.traffic {

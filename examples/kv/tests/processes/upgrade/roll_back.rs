@@ -1,17 +1,38 @@
-//! An upgrade from `4cfb0ae` that is taken back and repeated, and the change to names after it.
+//! An upgrade from a release that is taken back and repeated, with numbered and with named nodes.
 
 use std::path::Path;
+use std::process::Command;
 
+use libtest_mimic::Trial;
 use synod_core::NodeId;
+use synod_testkit::process::Outcome;
+use synod_testkit::trials::needing;
 
 use crate::cluster::PROGRAM;
-use crate::operator::Operator;
+use crate::operator::{self, MACHINES, Operator};
 use crate::trial::Settings;
 use crate::{load, machine};
 
+const NAME: &str = "a_cluster_goes_from_a_release_to_this_version_and_back";
+
+pub(crate) fn trials(settings: Settings) -> [Trial; 3] {
+    let find = || {
+        let program = std::env::var_os("SYNOD_KV_RELEASED");
+        program.ok_or("needs the absolute path of a released synod-kv in SYNOD_KV_RELEASED")
+    };
+    MACHINES.map(|protocol| {
+        let name = format!("{NAME}_on_{}", protocol.replace('-', "_"));
+        needing(name, find, move |released| {
+            let steps = async |dir: &Path| run(settings.on(protocol), dir, released.as_ref()).await;
+            operator::run("roll_back", steps).unwrap_or_else(|why| panic!("{why}"));
+        })
+    })
+}
+
 /// Rolls a cluster under load to this program, back to `released`, and forward again, with one
-/// command line for each node. Then it gives the nodes names, and empties one volume.
-pub(crate) async fn run(settings: Settings, dir: &Path, released: &Path) -> Result<(), String> {
+/// command line for each node. Then it gives the nodes names, rolls back and forward once more, and
+/// empties one volume.
+async fn run(settings: Settings, dir: &Path, released: &Path) -> Result<(), String> {
     let mut operator = Operator::new(settings, dir, 3);
     let mut nodes = operator.cluster.layout.nodes();
     nodes.rotate_left(usize::try_from(settings.seed % 3).unwrap());
@@ -24,20 +45,17 @@ pub(crate) async fn run(settings: Settings, dir: &Path, released: &Path) -> Resu
     operator.wait_for_writes().await?;
     let began = operator.shared.recorder.elapsed();
 
-    for program in [Path::new(PROGRAM), released, Path::new(PROGRAM)] {
-        operator.cluster.layout.program = program.into();
-        for node in &nodes {
-            operator.cluster.terminate(*node).await?;
-            operator.wait_for_writes().await?;
-            operator.cluster.start(*node);
-            lead_and_take_snapshot(&mut operator, *node).await?;
-        }
+    let today = Path::new(PROGRAM);
+    for program in [today, released, today] {
+        roll(&mut operator, &nodes, program, start_numbered).await?;
     }
-    for node in &nodes {
-        operator.cluster.terminate(*node).await?;
-        start_named(&mut operator, *node);
-        // The node answers under its number.
-        lead_and_take_snapshot(&mut operator, *node).await?;
+    // A node that gets a name still answers under its number.
+    roll(&mut operator, &nodes, today, start_named).await?;
+    let mut forms = "numbers";
+    if knows_names(released) {
+        roll(&mut operator, &nodes, released, start_named).await?;
+        roll(&mut operator, &nodes, today, start_named).await?;
+        forms = "numbers and names";
     }
     for node in &nodes {
         operator
@@ -60,13 +78,36 @@ pub(crate) async fn run(settings: Settings, dir: &Path, released: &Path) -> Resu
         .unwrap_or_default();
     operator.judge(clients).await?;
     machine::print_line(&format!(
-        "roll-back: {}, seed {}, {} writes acknowledged, at most {pause:.0?} without one\n  \
+        "roll-back with {forms}: {}, seed {}, {} writes acknowledged, at most {pause:.0?} without one\n  \
          nothing lost, exactly once, linearizable, all nodes agree",
         settings.protocol,
         settings.seed,
         operator.shared.recorder.tally().acknowledged,
     ));
     operator.cluster.stop()
+}
+
+/// Restarts the nodes on `program`, one at a time. Writes must continue while each one is down.
+async fn roll(
+    operator: &mut Operator,
+    nodes: &[NodeId],
+    program: &Path,
+    start: fn(&mut Operator, NodeId),
+) -> Result<(), String> {
+    operator.cluster.layout.program = program.into();
+    for node in nodes {
+        operator.cluster.terminate(*node).await?;
+        operator.wait_for_writes().await?;
+        start(operator, *node);
+        lead_and_take_snapshot(operator, *node).await?;
+    }
+    Ok(())
+}
+
+/// Returns whether a program has named nodes, which `4cfb0ae` lacks.
+fn knows_names(program: &Path) -> bool {
+    let help = Outcome::of(Command::new(program).args(["serve", "--help"]));
+    help.says(0, "--data").contains("--name")
 }
 
 /// Makes a restarted node the leader, so that each program leads each mix of programs. Then waits
@@ -84,6 +125,10 @@ async fn lead_and_take_snapshot(operator: &mut Operator, node: NodeId) -> Result
         .until(&format!("{node} takes a snapshot"), has_snapshot)
         .await?;
     operator.command("status --check").await.map(drop)
+}
+
+fn start_numbered(operator: &mut Operator, node: NodeId) {
+    operator.cluster.start(node);
 }
 
 fn start_named(operator: &mut Operator, node: NodeId) {

@@ -106,7 +106,7 @@ fn the_search_finds_planted_bugs() {
         (Bug::RepeatedStart, RESTARTED_WRITER),
         (Bug::AdmittedByOne, LOST_DISK),
     ];
-    assert_bugs_found(&synod_sim::test_shard(3, table), 200_000, &[]);
+    assert_bugs_found(&table, 200_000, &[]);
 }
 
 #[derive(Clone, Copy)]

@@ -26,7 +26,7 @@ fn no_seed_breaks_the_register() {
 #[test]
 fn the_simulator_finds_planted_bugs() {
     let bugs = [Bug::NoWriteBack, Bug::AnswerBeforeDisk, Bug::RepeatedTag];
-    for bug in hunt::selected(3, bugs) {
+    for bug in hunt::selected(bugs) {
         let campaign = Campaign::new(seeds::DEFAULT_BASE, hunt::BUDGET);
         let violation = Hunt::new(bug, simulation).find(campaign);
         assert_eq!(violation.rule, "histories are linearizable");

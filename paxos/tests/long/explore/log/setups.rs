@@ -182,7 +182,7 @@ const UNASKED: Setup = Setup {
     ..BIRTH.commands(2).rounds(6)
 };
 
-/// The machine without planted bugs breaks no rule. Each commit runs every third setup.
+/// The machine without planted bugs breaks no rule.
 #[test]
 fn no_rule_is_broken_from_the_beginning() {
     let setups = [BIRTH, CRASHING, LEADING, SLOW];

@@ -89,7 +89,7 @@ const PURGING: Setup = Setup {
     ..DELETING.rounds(8)
 };
 
-/// The machine without planted bugs breaks no rule. Each commit runs every third setup.
+/// The machine without planted bugs breaks no rule.
 #[test]
 fn no_rule_is_broken() {
     let setups = [

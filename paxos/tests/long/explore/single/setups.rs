@@ -5,7 +5,6 @@ use synod_core::machine::{Envelope, StorageId};
 use synod_paxos::single::planted::Bug;
 use synod_paxos::single::{Body, Config, Message, Recovery};
 use synod_quorum::{PaxosQuorums, Quorum};
-use synod_sim::test_shard;
 use synod_testkit::explore::{LINK, Script, assert_bugs_found, assert_safe};
 
 synod_testkit::parameters! {
@@ -232,7 +231,7 @@ const TWO_AND_TWO: Script = COLLIDING.then(&["4 propose - 12"]);
 
 const FAST_CHOICE: Setup = UNHEARD.script(ONE_APART).name("after a fast choice");
 
-/// The machine without planted bugs breaks no rule. Each commit runs every third setup.
+/// The machine without planted bugs breaks no rule.
 #[test]
 fn no_rule_is_broken_in_classic_ballots() {
     let setups = [ONE_ROUND, CLASSIC, CRASHING, TOGETHER, NUDGED];
@@ -276,11 +275,10 @@ const TABLE: &[(Bug, Setup)] = &[
     (Bug::CountTwice, CLASSIC),
 ];
 
-/// The search must find each planted bug. The machine without bugs passes the same search. Each
-/// commit runs every third bug.
+/// The search must find each planted bug. The machine without bugs passes the same search.
 #[test]
 fn each_planted_bug_is_found_and_the_machine_passes_the_same_search() {
-    assert_bugs_found(&test_shard(3, TABLE.to_vec()), 1_500_000, &[]);
+    assert_bugs_found(TABLE, 1_500_000, &[]);
     let missing = |bug: &Bug| *bug != Bug::MinimalThreshold && !TABLE.iter().any(|(b, _)| b == bug);
     assert!(!Bug::ALL.iter().any(missing), "each bug has its row");
 }

@@ -1,5 +1,5 @@
 //! Whole clusters and the conformance suites, which wait for real disks, connections and elections.
-//! `cargo test -p synod-node --test long_processes` runs them.
+//! `cargo test -p synod-node --test processes` runs them.
 #![allow(clippy::print_stdout, clippy::unwrap_used, reason = "these are tests")]
 
 mod backup;
