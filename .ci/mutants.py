@@ -26,7 +26,7 @@ import sys
 SCHEDULES = ["-p", "synod-tour", "--example", "tour"]
 # The tests in the order in which they are tried; the first that fails decides.
 CRATES = {
-    "quorum": (["--all-features"], ["--lib", "--test", "it", "--test", "slow"]),
+    "quorum": (["--all-features"], ["--lib", "--test", "it"]),
     "raft": ([], ["--test", "it", *SCHEDULES, "--lib"]),
     "zab": ([], ["--lib", "--test", "it", *SCHEDULES]),
     "paxos": ([], ["--test", "it", *SCHEDULES, "--lib"]),

@@ -2,13 +2,17 @@
 
     python3 .ci/released.py interface COMMIT    its public items and features are still there
     python3 .ci/released.py programs COMMIT     its programs compile
+    python3 .ci/released.py tests COMMIT        its integration tests pass, also those with servers
     python3 .ci/released.py examples COMMIT     its examples run, and its tests of earlier names pass
+    python3 .ci/released.py service COMMIT      builds its `synod-kv`, on its own libraries
 
 The programs are the tests, examples, benches and example packages of the commit. Its tree is
 unpacked whole, and only the manifests change: each published package loses its library, and
 depends on today's instead, as a user's package does. A test that includes a README or a source
-file therefore gets that of its own commit. Most tests are not run, since they assert such texts
-and other details that no release promises.
+file therefore gets that of its own commit. `.ci/released-exceptions.toml` has the only changes
+to the tests themselves.
+
+Each check works in `target/released/COMMIT/CHECK`.
 """
 
 import json
@@ -21,6 +25,7 @@ from pathlib import Path
 from typing import Any
 
 import api
+import released_exceptions
 
 ROOT = Path(__file__).resolve().parent.parent
 TARGET = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve()
@@ -34,16 +39,26 @@ OPTIMISED = "--config=profile.dev.package.synod-hashring.opt-level=1"
 # In a package of a release, the tests that use the names of earlier releases. They become a program of their own.
 EARLIER_NAMES = Path("tests/it/released_api.rs")
 
+# The test programs that `tests` leaves out. Today's versions of the explorations and campaigns in `long` run instead, since
+# they need a second, optimised build. The tests of `earlier_names` are also a module of `it`.
+NOT_RUN = {"long", "earlier_names"}
+
 Table = dict[str, Any]
 
 
 def main(arguments: list[str]) -> int:
-    checks = {"interface": check_interface, "programs": check_programs, "examples": check_examples}
+    checks = {
+        "interface": check_interface,
+        "programs": check_programs,
+        "tests": check_tests,
+        "examples": check_examples,
+        "service": build_service,
+    }
     if len(arguments) != 2 or arguments[0] not in checks:
         sys.exit(__doc__)
     name, commit = arguments
 
-    tree = TARGET / "released" / commit
+    tree = TARGET / "released" / commit / name
     unpack(commit, tree)
     has_passed = checks[name](tree)
     print(f"the {name} of {commit}: {'ok' if has_passed else 'FAILED'}")
@@ -60,24 +75,46 @@ def check_interface(tree: Path) -> bool:
 def check_programs(tree: Path) -> bool:
     redirect_workspace(tree)
     # `--all-targets` leaves out the programs with `test = false`.
-    return cargo(tree, tree, "check", "--keep-going", "--bins", "--examples", "--bench=*", "--test=*")
+    return cargo(tree, tree, "check", "--all-features", "--keep-going", "--bins", "--examples", "--bench=*", "--test=*")
+
+
+def check_tests(tree: Path) -> bool:
+    redirect_workspace(tree)
+    released_exceptions.apply(tree, commit=tree.parent.name)
+    selection = [f"--test={name}" for name in sorted(test_programs(tree) - NOT_RUN)]
+    # The rules of `synod-tidy` are about the text of the tree, and use no library.
+    command = ["test", "--exclude=synod-tidy", "--no-fail-fast", *selection, "--", "--include-ignored"]
+    # Without the variable, the tests of bb99846e let a hash choose among their cases.
+    return cargo(tree, tree, *command, SYNOD_SHARD="all")
+
+
+def test_programs(tree: Path) -> set[str]:
+    metadata = subprocess.check_output(["cargo", "metadata", "--no-deps", "--format-version=1"], cwd=tree)
+    targets = (target for package in json.loads(metadata)["packages"] for target in package["targets"])
+    return {target["name"] for target in targets if "test" in target["kind"]}
+
+
+def build_service(tree: Path) -> bool:
+    # With an example, foreign crates have the features of the tests, and are built already.
+    return cargo(tree, tree, "build", "--bin=synod-kv", "--example=outage")
 
 
 def check_examples(tree: Path) -> bool:
     redirect_workspace(tree)
-    if not cargo(tree, tree, "build", "--keep-going", "--examples", OPTIMISED):
+    if not cargo(tree, tree, "build", "--all-features", "--keep-going", "--examples", OPTIMISED):
         return False
-    if any(tree.glob(f"**/{EARLIER_NAMES}")) and not cargo(tree, tree, "test", "--test=earlier_names", OPTIMISED):
+    has_earlier_names = any(tree.glob(f"**/{EARLIER_NAMES}"))
+    if has_earlier_names and not cargo(tree, tree, "test", "--all-features", "--test=earlier_names", OPTIMISED):
         return False
     examples = sorted(path.with_suffix("") for path in tree.glob("target/debug/examples/*.d"))
     failed = [example for example in examples if not run(example, tree)]
     return bool(examples) and not failed
 
 
-def cargo(workspace: Path, output: Path, *arguments: str, **variables: str) -> bool:
+def cargo(workspace: Path, output: Path, verb: str, *arguments: str, **variables: str) -> bool:
     # The foreign crates are shared with today's builds, but no program of today is replaced.
     directories = {"CARGO_BUILD_BUILD_DIR": str(TARGET), "CARGO_TARGET_DIR": str(output / "target")}
-    command = ["cargo", *arguments, "--workspace", "--all-features"]
+    command = ["cargo", verb, "--workspace", *arguments]
     environment = {**os.environ, **directories, **variables}
     return subprocess.run(command, cwd=workspace, env=environment, check=False).returncode == 0
 
@@ -86,7 +123,7 @@ def document(workspace: Path, output: Path) -> Path:
     """Writes rustdoc's JSON of each published library into `output`, and returns that directory."""
     names = published(workspace)
     # With an example, foreign crates have the features of the tests, and clippy has checked them.
-    selection = ["--no-deps", "--lib", "--example=outage"]
+    selection = ["--all-features", "--no-deps", "--lib", "--example=outage"]
     rustdoc = {"RUSTDOC": str(ROOT / ".ci/rustdoc.sh"), "RUSTDOCFLAGS": " ".join(api.RUSTDOC_OPTIONS)}
     if not cargo(workspace, output, "doc", *selection, **rustdoc):
         sys.exit(f"{workspace} cannot be documented")
@@ -118,7 +155,7 @@ def unpack(commit: str, tree: Path) -> None:
     root = read(tree)
     root["profile"] = {"dev": read(ROOT)["profile"]["dev"]}
     # Cargo would confuse the builds of two packages with one name, version and relative path.
-    root["workspace"]["package"]["version"] += f"+{commit}"
+    root["workspace"]["package"]["version"] += f"+{commit}.{tree.name}"
     # A released program may use a deprecated name.
     root["workspace"]["lints"] = {"rust": {"deprecated": "allow"}}
     write(tree, root)

@@ -1,0 +1,173 @@
+# shellcheck shell=bash
+# For `.ci/run`: installs what the stages need, and finds out which tests this machine cannot run.
+# Only the package manager of the system and conda-forge (by micromamba) are used.
+
+work=${work:?is the temporary directory of .ci/run}
+
+# The servers that `unpack` provides. If the tests run as root, they start PostgreSQL as another user.
+chmod go+x "$work"
+export PATH=$PATH:$work/servers/bin:$work/mysql/server
+
+# Whether this machine lets us mount a file system that only we see.
+may_mount() {
+    local how
+    mkdir -p "$work/mount"
+    for how in '--mount' '--mount --user --map-root-user'; do
+        # shellcheck disable=SC2086 # several options
+        unshare $how -- mount -t tmpfs -o size=100k none "$work/mount" 2>/dev/null && return
+    done
+    return 1
+}
+
+# Whether this machine lets us trace a process, and tell it that its sync has failed.
+may_trace() {
+    LC_ALL=C strace -D -f -qq -o /dev/null -e trace=fsync -e inject=fsync:error=EIO:when=1 \
+        sync "$work" 2>&1 | grep -q 'Input/output error'
+}
+
+# Whether this machine lets us have networks of our own, with packet filters.
+may_filter() {
+    local how script='
+        set -e
+        mount -t tmpfs none /run
+        mkdir /run/netns
+        ip netns add there
+        ip link add bridge type bridge
+        ip link add here type veth peer name there netns there
+        ip link set here master bridge
+        ip netns exec there nft add table ip t
+        ip netns exec there nft "add chain ip t c { type filter hook input priority 0 ; }"
+        ip netns exec there nft "add rule ip t c numgen random mod 100 < 50 counter drop"'
+    for how in '--mount --net' '--mount --net --user --map-root-user'; do
+        # shellcheck disable=SC2086 # several options
+        unshare $how -- sh -c "$script" 2>/dev/null && return
+    done
+    return 1
+}
+
+# Whether this machine has a browser for the tests of pages.
+has_browser() {
+    [ -n "${SYNOD_BROWSER:-}" ] || command -v chromium chromium-browser google-chrome >/dev/null
+}
+
+has_postgres() {
+    { { command -v initdb && command -v postgres; } || compgen -G '/usr/lib/postgresql/*/bin/initdb'; } >/dev/null
+}
+
+has_pgbouncer() { PATH=$PATH:/usr/sbin command -v pgbouncer >/dev/null; }
+
+has_mariadb() { PATH=$PATH:/usr/sbin command -v mariadbd >/dev/null; }
+
+# MariaDB has a link of the same name.
+has_mysql() { PATH=$PATH:/usr/sbin type -ap mysqld | xargs -r realpath | grep '/mysqld$' >/dev/null; }
+
+has_redis() { command -v redis-server >/dev/null; }
+has_zookeeper() {
+    [ -e /usr/share/zookeeper/bin/zkCli.sh ] && [ -e /usr/lib/zookeeper/bin/cli_mt ] && [ -e /usr/share/java/curator-recipes.jar ]
+}
+has_ipv6() { grep -qs '^0\{31\}1 ' /proc/net/if_inet6; }
+
+# Prints patterns for the tests that this machine cannot run. It does not rely on the reasons that the tests give.
+impossible_tests() {
+    may_mount || say 'a_full_disk_ends_the_log_and_loses_nothing
+a_full_disk_ends_a_node_and_loses_nothing
+disk::a_full_disk_refuses_new_data_and_keeps_sessions'
+    may_trace || say 'a_kill_at_any_sync_loses_nothing
+a_failed_sync_ends_a_node_and_loses_nothing
+a_failed_sync_is_never_acknowledged
+an_acknowledgement_after_a_failed_sync_is_caught'
+    may_filter || say 'dropped_packets_cost_nothing_but_time'
+    has_browser || say 'the_page_shows_any_name_and_a_failover
+the_viewer_steps_through_traces
+the_report_opens_in_a_browser'
+    has_postgres || say 'postgres::.*
+mariadb::and_postgres::.*
+mysql::and_postgres::.*'
+    has_mysql || say 'mysql::.*'
+    has_mariadb || say 'mariadb::.*'
+    has_pgbouncer || say 'postgres::pooler::.*'
+    has_redis || say 'redis::.*'
+    # Other file systems may not show which pages are unwritten.
+    stat -f -c %T "${TMPDIR:-/tmp}" "$CARGO_TARGET_DIR" | grep '^ext' >/dev/null || say 'power_loss::.*'
+    has_ipv6 || say 'nodes_join_over_ipv6'
+}
+
+as_root() {
+    if [ "$(id -u)" = 0 ]; then
+        "$@"
+    elif command -v sudo >/dev/null; then
+        sudo -n "$@"
+    else
+        say "this needs root: $*"
+        return 1
+    fi
+}
+
+apt_update() {
+    if [ ! -e "$work/apt" ]; then
+        as_root flock "$work/apt.lock" apt-get update -qq
+        touch "$work/apt"
+    fi
+}
+
+apt_install() {
+    apt_update
+    as_root flock "$work/apt.lock" env DEBIAN_FRONTEND=noninteractive apt-get install -qq -y --no-install-recommends "$@"
+}
+
+# apt PACKAGE PROGRAM: installs what is not there.
+apt() {
+    command -v "$2" >/dev/null || apt_install "$1"
+}
+
+# unpack PACKAGE...: puts the programs of servers on the PATH, and installs only their libraries. To install the packages
+# themselves would start system services.
+unpack() {
+    local root=$work/servers libraries package
+    apt_update
+    # PostgreSQL needs LLVM only for the compiler that is removed below.
+    mapfile -t libraries < <(apt-cache depends "$@" | awk '$1 == "Depends:" && $2 ~ /^(lib|tzdata)/ && $2 !~ /llvm/ { print $2 }')
+    apt_install --no-upgrade "${libraries[@]}"
+    mkdir -p "$root/bin"
+    (cd "$work" && apt-get download -qq "$@")
+    for package; do
+        dpkg-deb -x "$work/$package"_*.deb "$root"
+    done
+    rm -f "$root"/usr/lib/postgresql/*/lib/llvmjit.so
+    find "$root/usr" -path "$root/usr/*bin/*" -exec ln -sft "$root/bin" {} +
+    chmod -R go+rX "$root"
+}
+
+unpack_postgres() {
+    apt_update
+    local server
+    server=$(apt-cache depends postgresql | awk '$1 == "Depends:" && $2 ~ /^postgresql-[0-9]+$/ { print $2 }')
+    unpack "$server" "${server/-/-client-}"
+}
+
+# Debian has no MySQL. Only the server goes on the PATH: its environment also has a `protoc` and an `openssl`.
+install_mysql() {
+    if has_mysql || ! command -v micromamba >/dev/null; then return; fi
+    micromamba create -qy -p "$work/mysql" -c conda-forge 'mysql-server=9'
+    mkdir "$work/mysql/server"
+    ln -s ../bin/mysqld "$work/mysql/server"
+}
+
+# Installs the programs that tests start. Without root some may be missing; then those tests report themselves as ignored.
+install_programs() {
+    if [ "$(id -u)" = 0 ] || sudo -n true 2>/dev/null; then
+        apt python3 python3
+        apt strace strace
+        apt iproute2 ip
+        apt nftables nft
+        has_browser || apt chromium chromium
+        apt procps pgrep
+        has_postgres || unpack_postgres
+        has_pgbouncer || unpack pgbouncer
+        has_mariadb || unpack mariadb-server-core
+        has_redis || unpack redis-server redis-tools
+        # These packages start no service.
+        has_zookeeper || apt_install zookeeper zookeeper-bin libcurator-recipes-java
+    fi
+    install_mysql
+}

@@ -1,0 +1,355 @@
+# shellcheck shell=bash
+# The stages of `.ci/run`, in the order of its lists. `stage_NAME` is the stage NAME. Helpers follow their first user.
+
+work=${work:?is the temporary directory of .ci/run}
+
+# The released commits, the newest last. The tests open the data of each one.
+releases=(9e29c38 4cfb0ae d84831b1 bb99846e)
+newest=${releases[-1]}
+
+# The test command of README.md: unit, integration and documentation tests of every package.
+stage_tests() {
+    install_programs &
+    local installation=$!
+    cargo test --workspace --no-run
+    wait "$installation"
+    # The stage `ignored` runs these.
+    cargo test --quiet --workspace --tests -- --ignored --list >"$work/deferred"
+    deferred=$work/deferred checked cargo test --workspace --no-fail-fast
+    # The placements of keys, computed without the crate.
+    python3 hashring/tests/placements.py
+}
+
+# Runs tests. Also fails if one is ignored that could have run, unless the file `$deferred` lists it.
+checked() {
+    local log=$work/tests.$BASHPID.log
+    "$@" 2>&1 | tee "$log" || {
+        # `.ci/run` prints this again at its end.
+        sed -n '/^failures:/,/^test result:/p' "$log" | tail -n 100 >>"$work/failures"
+        return 1
+    }
+    python3 .ci/results.py "$log" <(impossible_tests) ${deferred:+"$deferred"}
+}
+
+# The tests that `cargo test` ignores: databases, ZooKeeper's clients, faults of real processes, and a cluster that goes
+# from the program of the newest release to today's and back.
+stage_ignored() {
+    install_programs
+    SYNOD_KV_RELEASED=$(released_service "$newest")
+    export SYNOD_KV_RELEASED
+    checked cargo test --workspace --tests --no-fail-fast -- --ignored
+}
+
+# Builds the `synod-kv` of a release, and prints its path.
+released_service() {
+    python3 .ci/released.py service "$1" >&2 && say "$CARGO_TARGET_DIR/released/$1/service/target/debug/synod-kv"
+}
+
+# The integration tests of the newest release pass on today's libraries.
+stage_released_tests() {
+    install_programs
+    checked python3 .ci/released.py tests "$newest"
+}
+
+# The other command that README.md tells a newcomer to type, and what it must say. The program is the one
+# that was built with the tests.
+stage_demo() {
+    apt procps pgrep
+    # With an example, so that it is built with the features of the tests: nothing is left to build.
+    cargo build --workspace --bins --example outage
+    timeout 60 "$CARGO_TARGET_DIR/debug/synod-kv" demo --report "$work/report.json" \
+        </dev/null | tee "$work/demo.log"
+    local last
+    last=$(tail -n 1 "$work/demo.log")
+    grep -Eq '^acknowledged=[1-9][0-9]* lost=0 duplicated=0 linearizable=yes failover_ms=[0-9]' \
+        <<<"$last" || {
+        say "the last line is not what it should be: $last"
+        return 1
+    }
+    python3 .ci/report.py "$work/report.json"
+    if pgrep -f "$CARGO_TARGET_DIR/debug/synod-kv" >/dev/null; then
+        say 'the demonstration has left a process behind'
+        return 1
+    fi
+}
+
+# Every example ends by itself and says by its exit code whether it went well. They are built with
+# the tests; what is built here is what is missing. Those that simulate clusters take fewer than they would.
+stage_examples() {
+    install_programs
+    # The examples of hashring measure millions of picks.
+    cargo build --workspace --examples --config profile.dev.package.synod-hashring.opt-level=1
+    # Apart, so that the feature does not rebuild the crates above synod-node.
+    cargo build --workspace --example custom_storage --features synod-node/example-redb
+    packages examples | run_examples
+}
+
+# Runs the examples whose packages and names it reads.
+run_examples() {
+    local package name failed=0
+    export SYNOD_SEEDS=${SYNOD_SEEDS:-2}
+    while read -r package name; do
+        if timeout 180 "$CARGO_TARGET_DIR/debug/examples/$name" </dev/null >"$work/example.log" 2>&1; then
+            say "ok: $package $name"
+        else
+            say "failed ($?): $package $name"
+            tail -n 40 "$work/example.log"
+            failed=1
+        fi
+    done
+    return "$failed"
+}
+
+# Prints names from the manifests: `packages published`, `packages examples` or `packages documented`.
+packages() {
+    cargo metadata --no-deps --format-version 1 | python3 .ci/packages.py "$1"
+}
+
+stage_fmt() {
+    cargo fmt --all -- --check
+    local manifest
+    for manifest in {bench,bench/*,dev/fuzz,dev/probe}/Cargo.toml; do
+        cargo fmt --manifest-path "$manifest" -- --check
+    done
+}
+
+# The linters of the scripts and of the workflow, and the tests of the scripts. The scripts that are older than this stage are left out.
+stage_scripts() {
+    local older='^(\.ci/(mutants|packages|quickstart|report)\.py|hashring/|raft/spec/)' python shell
+    micromamba create -qy -p "$work/linters" -c conda-forge actionlint 'biome=2' mypy ruff shellcheck typescript
+    export PATH=$work/linters/bin:$PATH
+    mapfile -t python < <(git ls-files '*.py' | grep -Ev "$older")
+    ruff check --no-cache --target-version py311 "${python[@]}"
+    mypy --strict --cache-dir "$work/mypy" "${python[@]}"
+    mapfile -t shell < <(git ls-files '*.sh')
+    shellcheck --external-sources .ci/run "${shell[@]}"
+    python3 -m unittest discover .ci
+    actionlint
+    biome ci --error-on-warnings --indent-style=space --line-width=120 base/sim/src/trace/page.{js,css}
+    CONDA_PREFIX=$work/linters tsc --noEmit --allowJs --checkJs --strict --skipLibCheck --target es2023 \
+        --moduleDetection force base/sim/src/trace/page.js
+}
+
+stage_clippy() {
+    # `--all-targets` leaves out `long`, which has `test = false`.
+    cargo clippy --workspace --lib --bins --tests --examples --benches --test long --all-features -- -D warnings
+}
+
+# As docs.rs builds it. The marks of features are unstable, so rustdoc alone is allowed to use them.
+stage_doc() {
+    local programs
+    mapfile -t programs < <(packages documented)
+    # With an example, foreign crates have the features of the tests, and clippy has checked them.
+    RUSTDOC=$PWD/.ci/rustdoc.sh RUSTDOCFLAGS='--cfg docsrs -D warnings' cargo doc --workspace --no-deps --all-features \
+        --lib "${programs[@]/#/--bin=}" --example outage
+}
+
+# Today's public interface contains that of the newest release, which contains those of the earlier ones.
+stage_api() {
+    python3 .ci/api_planted.py
+    python3 .ci/released.py interface "$newest"
+}
+
+# Crates without the standard library link beside another panic handler; one with it does not.
+stage_no_std() {
+    cargo build --manifest-path dev/probe/Cargo.toml
+    if cargo build --manifest-path dev/probe/Cargo.toml --features leak >"$work/leak.log" 2>&1; then
+        say 'the probe did not notice the standard library'
+        return 1
+    fi
+    grep -q 'panic_impl' "$work/leak.log" || {
+        cat "$work/leak.log"
+        say 'the probe failed for another reason than the standard library'
+        return 1
+    }
+}
+
+# What would go to the registry. The stage `quickstart` builds these packages.
+stage_package() {
+    local names
+    mapfile -t names < <(packages published)
+    CARGO_TARGET_DIR=$work/unverified cargo package --locked --allow-dirty --no-verify "${names[@]/#/--package=}"
+}
+
+# The figures of the documents are those of docs/results/figures.json.
+stage_figures() {
+    cargo compare --check
+}
+
+# Each fuzz target gets the inputs in `dev/fuzz/seeds`, without a fuzzer.
+stage_fuzz_inputs() {
+    apt g++ c++
+    cargo run --manifest-path dev/fuzz/Cargo.toml --example replay
+}
+
+# The long tests with one of these words in their name are exhaustive searches. Their result does not depend on a seed.
+searches=(explor topolog)
+
+# Each campaign on fresh seeds, and the hunts for planted bugs.
+stage_campaigns() {
+    checked cargo long-tests --workspace --no-fail-fast -- "${searches[@]/#/--skip=}"
+}
+
+stage_explorations() {
+    checked cargo long-tests --workspace --no-fail-fast -- "${searches[@]}"
+}
+
+# 500 clusters of each campaign, on other seeds. So many must also reach the rare events that the campaign names.
+stage_rare_events() {
+    export SYNOD_SEED_BASE="$SYNOD_SEED_BASE more" SYNOD_SEEDS=${SYNOD_SEEDS:-500}
+    checked cargo long-tests --workspace --no-fail-fast no_seed
+}
+
+# Each fuzz target under a fuzzer. Without optimisation: most of the time goes into building.
+stage_fuzz() {
+    apt g++ c++
+    command -v cargo-fuzz >/dev/null || cargo install cargo-fuzz --locked --debug
+    cargo fuzz build --fuzz-dir dev/fuzz --dev --sanitizer none
+    local target running=() failed=0
+    for target in $(cargo fuzz list --fuzz-dir dev/fuzz); do
+        fuzz "$target" &
+        running+=($!)
+        # Two at a time, as there are cores.
+        if [ "${#running[@]}" = 2 ]; then
+            wait "${running[0]}" || failed=1
+            running=("${running[1]}")
+        fi
+    done
+    for target in "${running[@]}"; do
+        wait "$target" || failed=1
+    done
+    return "$failed"
+}
+
+# One target for a few seconds, with a corpus of its own.
+fuzz() {
+    local target=$1 log=$work/fuzz-$1.log
+    # The seeds come first, so each of them is tried, too.
+    [ -n "$(ls "dev/fuzz/seeds/$target")" ] || {
+        say "dev/fuzz/seeds/$target is empty (cargo run --example seeds)"
+        return 1
+    }
+    mkdir -p "$work/corpus/$target"
+    timeout 120 cargo fuzz run --fuzz-dir dev/fuzz --dev --sanitizer none "$target" \
+        "$work/corpus/$target" "dev/fuzz/seeds/$target" -- \
+        -max_total_time="${FUZZ_SECONDS:-5}" -max_len=512 -timeout=10 -rss_limit_mb=1024 \
+        -print_final_stats=1 >"$log" 2>&1 || {
+        say "fuzz: $target: failed"
+        tail -n 60 "$log"
+        return 1
+    }
+    say "fuzz: $target: $(sed -nE 's/^stat::(number_of_executed_units|average_exec_per_sec): +/\1 /p' "$log" | paste -sd' ')"
+}
+
+# Traces of Raft against its TLA+ specification, and the other checks in raft/spec/README.md.
+stage_tla() {
+    local root=$CARGO_TARGET_DIR/tla
+    # Only the checker's own code is optimised: most of the time goes into building.
+    cargo install tla-checker --version 0.24.11 --locked --debug --bin tla --root "$root" \
+        --config profile.dev.package.tla-checker.opt-level=1 --config profile.dev.debug-assertions=false
+    cargo build --workspace --example tla_trace
+    PATH=$root/bin:$PATH python3 raft/spec/check.py traces models mutations bugs \
+        --exporter "$CARGO_TARGET_DIR/debug/examples/tla_trace"
+}
+
+# All programs of each release compile against today's libraries, with all features.
+stage_released_programs() {
+    local release
+    for release in "${releases[@]}"; do
+        python3 .ci/released.py programs "$release"
+    done
+}
+
+# The examples of each release run on today's libraries.
+stage_released_examples() {
+    install_programs
+    local release
+    for release in "${releases[@]}"; do
+        python3 .ci/released.py examples "$release"
+    done
+}
+
+# A cluster goes from the program of the oldest release that has a way back to today's, and back.
+stage_oldest_roll_back() {
+    SYNOD_KV_RELEASED=$(released_service 4cfb0ae)
+    export SYNOD_KV_RELEASED
+    checked cargo test --workspace --test processes goes_from_a_release -- --ignored
+}
+
+# The libraries as users build them: with the defaults, or with fewer features.
+stage_features() {
+    local names
+    mapfile -t names < <(packages published)
+    cargo clippy "${names[@]/#/--package=}" --lib -- -D warnings
+    cargo clippy -p synod-kv -- -D warnings
+    cargo clippy -p synod --lib --no-default-features --features smol -- -D warnings
+    cargo clippy --package=synod-{cache,commit,id,limit,lock} --lib --no-default-features -- -D warnings
+}
+
+# The default features of each crate, with the oldest Rust that it declares.
+stage_msrv() {
+    local version names name
+    cargo metadata --no-deps --format-version 1 | python3 .ci/rust_versions.py >"$work/versions"
+    while read -r version names; do
+        say "Rust $version: $names"
+        micromamba create -qy -p "$work/rust-$version" -c conda-forge "rust=$version.0" </dev/null
+        # One at a time, or the features of one would apply to another.
+        for name in $names; do
+            RUSTC=$work/rust-$version/bin/rustc CARGO_TARGET_DIR=$work/msrv cargo check --locked -p "$name"
+        done
+    done <"$work/versions"
+}
+
+# Builds the crates without the standard library for WebAssembly. If this toolchain lacks the target, conda-forge has one with it.
+stage_wasm() {
+    local target=wasm32-unknown-unknown rustc=rustc version=1.96.0
+    if [ ! -d "$(rustc --print target-libdir --target "$target")" ]; then
+        if ! command -v micromamba >/dev/null; then
+            say "cannot build for $target: run 'rustup target add $target', or install micromamba"
+            return 1
+        fi
+        micromamba create -qy -p "$work/wasm" -c conda-forge "rust=$version" "rust-std-$target=$version"
+        rustc=$work/wasm/bin/rustc
+    fi
+    RUSTC=$rustc cargo build --manifest-path dev/probe/Cargo.toml --target "$target"
+}
+
+# The install lines of the published crates and of the manual, as typed.
+stage_install() {
+    local pages log=$work/install.log
+    mapfile -t pages < <(git grep -l '^cargo add' -- '*.md' ':!README.md' ':!bench')
+    CARGO_TARGET_DIR=$work/install python3 .ci/install.py "$work/trials" "${pages[@]}" 2>&1 | tee "$log" || {
+        grep -Ev '^(ok:| +(Adding|Checking|Compiling|Downloaded|Removing) | +[-+] [a-z0-9_-]+$)' "$log" |
+            tail -n 100 >>"$work/failures"
+        return 1
+    }
+}
+
+# The crates are built from their packages. Then the program of README.md is installed as a user does it: from git, and
+# from these packages.
+stage_quickstart() {
+    local names source
+    mapfile -t names < <(packages published)
+    # In a directory of its own: cargo takes what it has unpacked or built of a packaged crate for
+    # unchanging as long as its version is, and of an earlier commit that would be the old source.
+    local -x CARGO_TARGET_DIR=$work/package
+    cargo package --locked --allow-dirty "${names[@]/#/--package=}"
+    for source in "$work/package/package" git; do
+        python3 .ci/quickstart.py "$work/from-${source##*/}" "$source"
+    done
+}
+
+# The comparisons: their lints, their verification, and the report in a browser.
+stage_bench() {
+    apt protobuf-compiler protoc
+    has_browser || apt_install chromium
+    cargo clippy --manifest-path bench/Cargo.toml --workspace --all-targets -- -D warnings
+    checked cargo test --manifest-path bench/Cargo.toml -p synod-bench -p synod-bench-consensus -p synod-bench-io
+}
+
+# Each case of `cargo bench` once, and one pass of the comparisons without servers, which verify their results.
+stage_bench_parts() {
+    cargo test --workspace --bench '*'
+    cargo compare consensus io placement gossip limit id cache --quick --passes 1 --unoptimised --rust-protobuf \
+        --json "$work/compare.json"
+}
