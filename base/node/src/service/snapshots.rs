@@ -229,12 +229,13 @@ impl Snapshots {
         }))
     }
 
-    /// Returns the bytes so far of the snapshot under way.
+    /// Returns the bytes that writes have taken of the snapshot under way. Chunks that still wait
+    /// take no space yet. If they counted, the budget would give their room to further commands.
     pub(super) const fn progress(&self) -> Option<u64> {
         match &self.phase {
             Phase::Idle => None,
             Phase::Freezing => Some(0),
-            Phase::Storing(storing) => Some(storing.meta.size),
+            Phase::Storing(storing) => Some(storing.staged),
         }
     }
 
@@ -396,7 +397,7 @@ mod tests {
     }
 
     #[test]
-    fn a_write_carries_more_chunks_if_syncs_are_slow() {
+    fn a_write_carries_more_chunks_if_syncs_are_slow_and_they_count_from_then_on() {
         const CHUNK: usize = 256 << 10;
         for (before, during, expected) in
             [(0, 9, 1), (10, 30, 6), (1_500, 1_500, 129), (0, 1_600, 51)]
@@ -415,14 +416,16 @@ mod tests {
             snapshots.on_synced(Duration::from_millis(during));
 
             let end = std::time::Instant::now() + Duration::from_secs(30);
-            while snapshots.progress() < Some((expected * CHUNK) as u64) {
+            while matches!(&snapshots.phase, Phase::Storing(it) if it.next.len() < expected) {
                 assert!(std::time::Instant::now() < end, "too few chunks");
                 snapshots.poll(&Context::from_waker(core::task::Waker::noop()));
                 std::thread::yield_now();
             }
+            assert_eq!(snapshots.progress(), Some(0), "no chunk is written yet");
             let mut records = Batch::new();
             snapshots.add_record(&mut records);
             assert_eq!(records.len(), expected);
+            assert_eq!(snapshots.progress(), Some((expected * CHUNK) as u64));
         }
     }
 
