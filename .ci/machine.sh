@@ -79,7 +79,8 @@ an_acknowledgement_after_a_failed_sync_is_caught'
     may_filter || say 'dropped_packets_cost_nothing_but_time'
     has_browser || say 'the_page_shows_any_name_and_a_failover
 the_viewer_steps_through_traces
-the_report_opens_in_a_browser'
+the_report_opens_in_a_browser
+page::any_text_stays_text'
     has_postgres || say 'postgres::.*
 mariadb::and_postgres::.*
 mysql::and_postgres::.*'
@@ -87,6 +88,12 @@ mysql::and_postgres::.*'
     has_mariadb || say 'mariadb::.*'
     has_pgbouncer || say 'postgres::pooler::.*'
     has_redis || say 'redis::.*'
+    has_zookeeper || say '(curator|shells|page::commands)::.*
+(reconfig|security)::zkcli_.*
+migration::a_client_keeps_its_lock_while_its_ensemble_moves_in_grows_and_goes_back
+words::the_words_have_zookeepers_forms
+zookeeper_gives_the_same_transcripts
+nodes_and_sessions_end_as_in_zookeeper'
     # Other file systems may not show which pages are unwritten.
     stat -f -c %T "${TMPDIR:-/tmp}" "$CARGO_TARGET_DIR" | grep '^ext' >/dev/null || say 'power_loss::.*'
     has_ipv6 || say 'nodes_join_over_ipv6'
