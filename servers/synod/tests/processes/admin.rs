@@ -209,11 +209,14 @@ async fn a_change_outlasts_a_leader_that_fails_at_its_start() {
 #[tokio::test]
 async fn a_stale_backup_is_not_taken_from_a_removed_node() {
     let site = Site::new(3);
-    let often = |builder: synod::ServerBuilder| builder.node(|it| it.snapshot_every_entries(20));
-    let (servers, admin) = (site.found(often).await, site.admin());
+    let servers = site.found(|builder| builder).await;
+    let admin = site.admin();
     let client = site.client::<Counters>().await;
-    for _ in 0..30 {
+    // Node 1 has a snapshot with the first command, and node 3 has also applied the second one.
+    for (count, server) in [(1, &servers[0]), (2, &servers[2])] {
         client.submit("n".into()).await.unwrap();
+        assert_eq!(patient(server).query("n").await, Ok(count));
+        server.node().snapshot().await.unwrap();
     }
     admin.transfer(1).await.unwrap();
     admin.remove(3).await.unwrap();
