@@ -37,8 +37,9 @@ fn each_planted_bug_is_found() {
             // With this threshold, the rule returns two values only where none can have been
             // chosen. That breaks no log, but an assertion in the code that there is one value.
             let is_asserted = bug == Bug::LeastThreshold;
-            // This bug can store a promise below the node's votes, which the next start refuses.
-            let is_refused = bug == Bug::BallotReused && breach.evidence.contains("VoteAhead");
+            // These bugs can store a promise below the node's votes, which the next start refuses.
+            let is_refused = matches!(bug, Bug::BallotReused | Bug::AcceptKeepsPromise)
+                && breach.evidence.contains("VoteAhead");
             let is_seen = is_asserted || is_refused || breach.rule != NO_PANIC;
             assert!(is_seen, "{bug:?} breaks a rule: {breach:?}");
         }
