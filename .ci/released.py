@@ -75,7 +75,7 @@ def check_interface(tree: Path) -> bool:
 def check_programs(tree: Path) -> bool:
     redirect_workspace(tree)
     # `--all-targets` leaves out the programs with `test = false`.
-    return cargo(tree, tree, "check", "--all-features", "--keep-going", "--bins", "--examples", "--bench=*", "--test=*")
+    return cargo(tree, tree, "check", "--keep-going", "--bins", "--examples", "--bench=*", "--test=*")
 
 
 def check_tests(tree: Path) -> bool:
@@ -101,10 +101,10 @@ def build_service(tree: Path) -> bool:
 
 def check_examples(tree: Path) -> bool:
     redirect_workspace(tree)
-    if not cargo(tree, tree, "build", "--all-features", "--keep-going", "--examples", OPTIMISED):
+    if not cargo(tree, tree, "build", "--keep-going", "--examples", OPTIMISED):
         return False
     has_earlier_names = any(tree.glob(f"**/{EARLIER_NAMES}"))
-    if has_earlier_names and not cargo(tree, tree, "test", "--all-features", "--test=earlier_names", OPTIMISED):
+    if has_earlier_names and not cargo(tree, tree, "test", "--test=earlier_names", OPTIMISED):
         return False
     examples = sorted(path.with_suffix("") for path in tree.glob("target/debug/examples/*.d"))
     failed = [example for example in examples if not run(example, tree)]
@@ -114,7 +114,7 @@ def check_examples(tree: Path) -> bool:
 def cargo(workspace: Path, output: Path, verb: str, *arguments: str, **variables: str) -> bool:
     # The foreign crates are shared with today's builds, but no program of today is replaced.
     directories = {"CARGO_BUILD_BUILD_DIR": str(TARGET), "CARGO_TARGET_DIR": str(output / "target")}
-    command = ["cargo", verb, "--workspace", *arguments]
+    command = ["cargo", verb, "--workspace", "--all-features", *arguments]
     environment = {**os.environ, **directories, **variables}
     return subprocess.run(command, cwd=workspace, env=environment, check=False).returncode == 0
 
@@ -123,7 +123,7 @@ def document(workspace: Path, output: Path) -> Path:
     """Writes rustdoc's JSON of each published library into `output`, and returns that directory."""
     names = published(workspace)
     # With an example, foreign crates have the features of the tests, and clippy has checked them.
-    selection = ["--all-features", "--no-deps", "--lib", "--example=outage"]
+    selection = ["--no-deps", "--lib", "--example=outage"]
     rustdoc = {"RUSTDOC": str(ROOT / ".ci/rustdoc.sh"), "RUSTDOCFLAGS": " ".join(api.RUSTDOC_OPTIONS)}
     if not cargo(workspace, output, "doc", *selection, **rustdoc):
         sys.exit(f"{workspace} cannot be documented")

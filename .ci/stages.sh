@@ -182,22 +182,19 @@ stage_fuzz_inputs() {
     cargo run --manifest-path dev/fuzz/Cargo.toml --example replay
 }
 
-# The long tests with one of these words in their name are exhaustive searches. Their result does not depend on a seed.
-searches=(explor topolog)
-
-# Each campaign on fresh seeds, and the hunts for planted bugs.
-stage_campaigns() {
-    checked cargo long-tests --workspace --no-fail-fast -- "${searches[@]/#/--skip=}"
+# The explorations, each campaign on fresh seeds, and the hunts for planted bugs.
+stage_long() {
+    checked cargo long-tests --workspace --no-fail-fast
 }
 
-stage_explorations() {
-    checked cargo long-tests --workspace --no-fail-fast -- "${searches[@]}"
-}
-
-# 500 clusters of each campaign, on other seeds. So many must also reach the rare events that the campaign names.
+# 500 clusters on other seeds, for each campaign that names rare events. So many clusters must reach those events.
 stage_rare_events() {
     export SYNOD_SEED_BASE="$SYNOD_SEED_BASE more" SYNOD_SEEDS=${SYNOD_SEEDS:-500}
     checked cargo long-tests --workspace --no-fail-fast no_seed
+    checked cargo test --profile long -p synod --lib simulation
+    checked cargo test --profile long -p synod-cap --test it no_seed
+    # The checker of linearizability beside its references, on twenty times as many histories.
+    SYNOD_SHARD=all checked cargo test --profile long -p synod-sim --lib linear::tests::random
 }
 
 # Each fuzz target under a fuzzer. Without optimisation: most of the time goes into building.

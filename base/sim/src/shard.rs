@@ -4,8 +4,8 @@ use crate::campaign::number;
 
 /// Returns one of `parts` shards of `all`, which is never empty.
 ///
-/// For long lists: explorations from many starts, bugs to plant. `SYNOD_SEED_BASE` selects the shard. Continuous
-/// integration sets it to the commit's hash, so that each commit runs the same shard everywhere, and the next commit
+/// For long lists: explorations from many starts, bugs to plant. `SYNOD_SEED_BASE` selects the shard. If it is
+/// set to the commit's hash, each commit runs the same shard everywhere, and the next commit
 /// another one. Without a base the shard is always the same. `SYNOD_SHARD=all` selects everything, and `SYNOD_SHARD=2`
 /// the third shard. Without `SYNOD_SHARD`, its earlier name `SYNOD_TURN` counts.
 ///

@@ -44,7 +44,7 @@ const RARE: &[(&str, u64)] = &[
 fn campaign(protocol: Consensus) {
     let began = std::time::Instant::now();
     let mut summary = Summary::default();
-    for seed in seeds::fresh(0).chain([1, 2]) {
+    for seed in seeds::fresh(5).chain([1, 2]) {
         let kernel = run::assert_passes(&Script::draw(protocol, seed));
         summary.seeds += 1;
         summary.time += kernel.now.since(synod_core::Instant::START);

@@ -31,10 +31,10 @@ const RARE: &[(&str, u64)] = &[
 ];
 
 #[test]
-fn fresh_seeds_keep_the_promises() {
+fn no_seed_breaks_a_promise() {
     let campaign = seeds::campaign(40, "");
     let campaign = campaign
-        .replay_with("SYNOD_SEED={seed} cargo long-tests -p synod-replicate campaign::fresh");
+        .replay_with("SYNOD_SEED={seed} cargo long-tests -p synod-replicate campaign::no_seed");
     seeds::assert_passed(&campaign.run(&simulation(Workload::Faithful)), RARE);
 }
 

@@ -1,5 +1,5 @@
 //! Unmodified clients of ZooKeeper against real processes:
-//! `cargo test -p synod-keeper --test clients`.
+//! `cargo test -p synod-keeper --test clients -- --include-ignored`.
 //!
 //! They need Debian's `zookeeper`, `zookeeper-bin` and `libcurator-recipes-java`. A test
 //! reports itself as ignored where its client is missing.

@@ -2,12 +2,12 @@
 //! transcripts of replies and events must be equal.
 //!
 //! ```sh
-//! cargo test -p synod-keeper --test reference
+//! cargo test -p synod-keeper --test reference -- --include-ignored
 //! ```
 //!
 //! The tests need `java`, and either Debian's package `zookeeper` or a class path in `ZK_CP`.
-//! `SYNOD_SEEDS=100` adds as many random runs to the fixed ones. The reference is ZooKeeper 3.9.
-//! With 3.8, the runs avoid the requests whose answers changed in 3.9.
+//! `SYNOD_SEEDS` sets the number of fresh random runs beside the fixed ones. The reference is
+//! ZooKeeper 3.9. With 3.8, the runs avoid the requests whose answers changed in 3.9.
 //!
 //! A transcript has all that a client sees, with these exceptions:
 //!
@@ -90,7 +90,7 @@ fn zookeeper_gives_the_same_transcripts(installation: Installation) {
     let ours = Ours::start(TIMELESS);
     let [expected, found] = record(&real, &ours, recorded_run);
     let mut differences = Vec::from_iter(expected.difference(&found));
-    for seed in seeds::fresh(0) {
+    for seed in seeds::fresh(2) {
         let [expected, found] = record(&real, &ours, |recorder| random::run(recorder, seed));
         let difference = expected.difference(&found);
         differences.extend(difference.map(|text| format!("SYNOD_SEED={seed}: {text}")));

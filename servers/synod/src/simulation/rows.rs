@@ -30,8 +30,8 @@ fn row(protocol: Consensus, seed: u64, naming: Naming, founders: usize, steps: &
     }
 }
 
-/// Runs the steps on each log, without any exemption. With `SYNOD_SEEDS`, they run on more seeds,
-/// and must also find the planted bug.
+/// Runs the steps on each log, without any exemption. They must also find the planted bug. With
+/// `SYNOD_SEEDS`, they run on more seeds.
 fn check(naming: Naming, founders: usize, bug: Option<Bug>, steps: &[Act]) {
     for protocol in PROTOCOLS {
         let script = |seed| row(protocol, seed, naming, founders, steps);
@@ -41,7 +41,7 @@ fn check(naming: Naming, founders: usize, bug: Option<Bug>, steps: &[Act]) {
             assert_eq!(exemption, None, "{:?}", script(seed));
         }
 
-        if let Some(planted) = bug.filter(|_| seeds::count(0) > 0) {
+        if let Some(planted) = bug {
             let found = (0..20).find_map(|seed| {
                 broken_rule(&Script {
                     bug,
