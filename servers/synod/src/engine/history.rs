@@ -86,6 +86,11 @@ impl Engine {
     /// Takes part in a comparison. During a replay, the node keeps its digest to itself: as a
     /// known minority, it would be excused from the check at its next start.
     pub(super) fn compare(&mut self, index: LogIndex) -> durable::Result<()> {
+        // An earlier comparison may have lost its verdict when this node stopped.
+        if self.shared.is_replaying() && index > self.history.end {
+            self.shared.lock().comparisons.undecided.push(index);
+        }
+
         let is_own = |node| Some(node) == self.node;
         let is_suspect = self.shared.lock().records.suspects().any(is_own);
         if is_suspect || !(self.history.is_checked && self.shared.is_unchecked()) {
@@ -139,6 +144,8 @@ impl Engine {
         if has_result && (own.is_some() || took_part || !self.shared.is_replaying()) {
             self.shared.lock().comparisons.recorded = found.index;
         }
+        let is_other = |it: &LogIndex| *it != found.index;
+        self.shared.lock().comparisons.undecided.retain(is_other);
         self.judge(found);
         Ok(())
     }
@@ -193,6 +200,15 @@ impl Shared {
             if !found.not_compared.iter().any(|(_, why)| why == BUSY) {
                 break;
             }
+
+            // While the peers hash for an earlier comparison, each further try fails at once. A
+            // replay would use up its tries, and end before the verdict that contradicts it.
+            self.wait(|state| {
+                let own = &state.comparisons;
+                let awaits = self.is_replaying() && own.undecided.iter().any(|it| *it > changed);
+                (!awaits || own.recorded >= changed).then_some(())
+            })
+            .await?;
         }
         Some(())
     }

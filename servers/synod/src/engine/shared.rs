@@ -68,6 +68,8 @@ pub(crate) struct Comparisons {
     pub(super) recorded: LogIndex,
     /// Whether the replay has caught up, and waits for the digests of the peers.
     pub(super) is_confirming: bool,
+    /// The comparisons that a replay has got from its peers, and whose verdicts are still to come.
+    pub(super) undecided: Vec<LogIndex>,
     pub(crate) is_witness: bool,
     pub(crate) latest: Verification,
     /// The entry of the last comparison of two or more nodes.

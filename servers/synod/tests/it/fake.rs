@@ -197,6 +197,10 @@ impl Durable for Fake {
     fn digest(&self) -> Result<Export> {
         assert!(self.transaction.is_none());
         let text = self.disk.lock().committed.rows.join(" ");
-        Ok(Box::new(move |out| Ok(out.write_all(text.as_bytes())?)))
+        let disk = self.disk.clone();
+        Ok(Box::new(move |out| {
+            disk.call("digest")?;
+            Ok(out.write_all(text.as_bytes())?)
+        }))
     }
 }

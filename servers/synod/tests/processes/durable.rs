@@ -254,7 +254,7 @@ async fn a_newer_snapshot_takes_over_the_transaction_of_a_restore() {
     disk.hold("");
     assert!(rows(&learner).await == rows(leader).await);
     let mut calls = disk.lock().calls.clone();
-    calls.retain(|call| *call != "records");
+    calls.retain(|call| !["records", "digest"].contains(call));
     let expected = ["begin", "restore", "restore", "restored", "commit"];
     assert_eq!(calls[..5], expected);
 }

@@ -1,6 +1,6 @@
 //! The check of a replay against the comparisons in the log.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures::StreamExt as _;
 use futures::future::try_join_all;
@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use synod::core::Status;
 use synod::test::MemoryCluster;
 use synod::{Divergence, FailureKind, LogIndex, Replicated, Server};
+use synod_testkit::wait::eventually;
 
 use crate::durable::{add, submit};
 use crate::fake::Disk;
@@ -172,6 +173,43 @@ async fn a_database_that_was_rebuilt_differently_stays_refused() {
     let refusal = start(&rebuilt).await.unwrap_err();
     assert_eq!(refusal.kind(), FailureKind::ChangedHistory, "{refusal}");
     start(&first).await.unwrap().ready(PATIENCE).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_replay_waits_for_the_comparison_that_keeps_its_peers_busy() {
+    let cluster = MemoryCluster::new(3);
+    let disks = [(); 3].map(|()| Disk::default());
+    let old = cluster.start(|id, node| {
+        let database = disks[id as usize - 1].open();
+        node.verify_every(None).start_durable(database)
+    });
+    let old = old.await.unwrap();
+    submit(&old[0], add("a")).await;
+    all_ready(&old).await;
+    kill(&old[2]).await;
+
+    let peers = &disks[..2];
+    for disk in peers {
+        disk.lock().committed.rows.push("not from the log".into());
+        disk.lock().calls.clear();
+        disk.hold("digest");
+    }
+    let admin = cluster.client().build_admin().unwrap();
+    tokio::spawn(async move { admin.verify().await });
+    eventually(async || peers.iter().all(|disk| disk.count("digest") == 1)).await;
+    let held = old[0].node().status().await.unwrap().last;
+
+    let began = Instant::now();
+    let rebuilt = cluster.node(3).start_durable(Disk::default().open());
+    let rebuilt = rebuilt.await.unwrap();
+    // The node's own comparison has two entries, and finds both peers busy.
+    wait_for(rebuilt.node(), |status| status.applied >= held.plus(2)).await;
+    let is_ready = rebuilt.ready(Duration::from_millis(500)).await.is_ok();
+    let took = began.elapsed();
+    peers.iter().for_each(|disk| disk.hold(""));
+    // A replay waits for its peers for at most 2 s.
+    assert!(!is_ready || took >= Duration::from_secs(2), "{took:?}");
+    assert_says(soon(rebuilt.stopped()).await, REFUSAL);
 }
 
 #[tokio::test]
