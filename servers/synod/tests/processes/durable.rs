@@ -117,12 +117,14 @@ async fn waiting_commands_share_one_transaction() {
 
 #[tokio::test]
 async fn a_commit_writes_only_the_sessions_that_have_changed() {
-    let (cluster, _server, disk) = single().await;
+    let cluster = MemoryCluster::new(1);
+    // The entries of a comparison would have commits of their own.
+    let (_servers, disks) = found(&cluster, |_, node| node.verify_every(None)).await;
     let clients = [(); 5].map(|()| cluster.client().build::<Fake>().unwrap());
     for client in clients.iter().chain(&clients[..1]) {
         client.submit(add("b")).await.unwrap();
     }
-    let contents = disk.lock();
+    let contents = disks[0].lock();
     let kinds = Vec::from_iter(contents.written.iter().map(|key| key[0]));
     assert_eq!(kinds, b"hss", "the index, the table and one session");
     let keys = contents.committed.records.keys();

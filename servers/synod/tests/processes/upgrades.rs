@@ -257,7 +257,9 @@ async fn a_new_variant_is_refused_without_a_version_while_a_member_lacks_it() {
 #[tokio::test]
 async fn a_panic_names_its_entry_and_the_node_continues_without_that_command() {
     let (cluster, log) = (MemoryCluster::new(1), Log::default());
-    let server = cluster.node(1).start(Careless::default()).await.unwrap();
+    // The entries of a comparison could precede the command that panics.
+    let node = cluster.node(1).verify_every(None);
+    let server = node.start(Careless::default()).await.unwrap();
     assert_eq!(server.client().submit(Command::Pay(50)).await, Ok(2));
     let index = server.node().status().await.unwrap().last.0 + 1;
     let client = server.client();

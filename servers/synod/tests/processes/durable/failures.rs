@@ -12,7 +12,8 @@ use crate::support::{assert_says, free_address, soon, wait_for};
 #[tokio::test]
 async fn an_error_stops_only_its_node_names_the_entry_and_commits_nothing() {
     let cluster = MemoryCluster::new(3);
-    let (mut servers, disks) = found(&cluster, |_, node| node).await;
+    // The entries of a comparison could precede the command that must fail.
+    let (mut servers, disks) = found(&cluster, |_, node| node.verify_every(None)).await;
     let at = follower(&servers);
     let (disk, other) = (&disks[at], (at + 1) % 3);
     // The first command of a client has a further entry.
@@ -29,7 +30,7 @@ async fn an_error_stops_only_its_node_names_the_entry_and_commits_nothing() {
         assert_eq!(disk.lock().committed, before);
 
         disk.lock().failing = "";
-        servers[at] = start(cluster.node(at as u64 + 1), disk).await;
+        servers[at] = start(cluster.node(at as u64 + 1).verify_every(None), disk).await;
         expected = format!("{expected} {call}");
         assert_eq!(rows(&servers[at]).await, expected);
     }

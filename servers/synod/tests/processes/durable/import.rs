@@ -3,7 +3,7 @@
 use futures::future::join_all;
 use synod::FailureKind::{self, ExistingData, LostData};
 use synod::test::MemoryCluster;
-use synod::{Divergence, RestoreOptions, Server, ServerBuilder};
+use synod::{Admin, AdminError, Divergence, RestoreOptions, Server, ServerBuilder};
 use synod_testkit::wait::eventually;
 
 use super::{add, rows, single, start, submit};
@@ -24,6 +24,20 @@ fn declared(rows: &str, has_data: bool) -> Disk {
 
 async fn end_of(server: &Server<Fake>) -> FailureKind {
     FailureKind::from(&soon(server.stopped()).await.unwrap_err())
+}
+
+/// Has the replicas compared until a majority outvotes a node, and returns the reason why it stops.
+/// A comparison leaves out a node that catches up, or that hashes its state for another one.
+async fn end_of_minority(admin: &Admin, server: &Server<Fake>) -> FailureKind {
+    let is_outvoted = async || match admin.verify().await {
+        Err(AdminError::Diverged(found)) => found.minority() == [server.node().node()],
+        _ => false,
+    };
+    tokio::select! {
+        () = eventually(is_outvoted) => {}
+        _ = server.stopped() => {}
+    }
+    end_of(server).await
 }
 
 /// Returns the reason why a node stops, which must leave its database unchanged.
@@ -89,8 +103,8 @@ async fn a_founder_with_more_than_the_schema_runs_and_refuses_a_repair() {
     server.shutdown().await.unwrap();
 
     let server = start(cluster.node(3).on_divergence(Divergence::Repair), &disk).await;
-    cluster.client().build_admin().unwrap().verify().await.ok();
-    assert_eq!(end_of(&server).await, ExistingData);
+    let admin = cluster.client().build_admin().unwrap();
+    assert_eq!(end_of_minority(&admin, &server).await, ExistingData);
     assert_eq!(disk.lock().committed.rows[1], "x");
 }
 
@@ -112,9 +126,8 @@ async fn a_majority_with_only_the_schema_does_not_repair_the_origin_away() {
     }
     all_ready(&others).await;
     disk.lock().failing = "";
-    admin.verify().await.ok();
 
-    assert_eq!(end_of(&first).await, ExistingData);
+    assert_eq!(end_of_minority(&admin, &first).await, ExistingData);
     assert_eq!(disk.lock().committed.rows[1], "x");
 }
 
