@@ -26,6 +26,10 @@ use tempfile::TempDir;
 
 pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
 
+/// The longest time for an answer in an election of Paxos. A test runs up to 16 nodes on one thread
+/// without optimisation, where the default of 100 ms can depose one leader after another.
+const ELECTION_ROUND: Duration = Duration::from_millis(500);
+
 pub(crate) const PROTOCOLS: [Protocol; 4] = [Raft, MultiPaxos, FastPaxos, Zab];
 
 /// Implements `Replicated`. Without types for it, the query returns nothing.
@@ -128,6 +132,7 @@ impl Site {
             .peers(&self.peers)
             .clients(self.server(id))
             .data(self.data(id))
+            .paxos(|paxos| paxos.election_round(ELECTION_ROUND))
     }
 
     pub(crate) async fn found(
