@@ -248,6 +248,10 @@ fn a_digest_without_sequences_is_not_tested() {
 #[test]
 fn a_map_that_is_written_as_a_sequence_is_known() {
     // The table of the limit service has this form.
+    #[allow(
+        clippy::needless_borrows_for_generic_args,
+        reason = "the encoder knows the reference"
+    )]
     fn pairs<S: Serializer>(pairs: &[(u8, u8); 2], to: S) -> Result<S::Ok, S::Error> {
         to.collect_seq(&BTreeMap::from(*pairs))
     }
@@ -292,6 +296,10 @@ fn order_counts_in_json_in_an_index_set_and_in_a_declared_index_map() {
     assert_ne!(json([1, 2]), json([2, 1]));
 
     // The feature `serde` of `indexmap` makes these calls, but would delay the build of its users.
+    #[allow(
+        clippy::needless_borrows_for_generic_args,
+        reason = "the encoder knows the reference"
+    )]
     fn items<S: Serializer>(items: &[u8; 2], to: S) -> Result<S::Ok, S::Error> {
         to.collect_seq(&indexmap::IndexSet::from(*items))
     }
