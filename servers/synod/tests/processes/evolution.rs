@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use synod::encoding::{decode, encode};
 use synod::test::MemoryCluster;
 use synod::{Replicated, Server};
+use synod_testkit::wait::eventually;
 
 use crate::pods::Log;
 use crate::support::{PATIENCE, Site, all_ready, assert_says, replicated, stop_all};
@@ -243,7 +244,7 @@ release!(new, u128, 3, "later", [Card], [tip]);
 /// Returns a payment behind each attribute.
 fn payments(items: u32, tip: Option<u8>) -> [bytes::Bytes; 4] {
     let pay = || new::Pay {
-        items: (0..items).collect(),
+        items: (0..items).map(|item| u32::MAX - item).collect(),
         tip,
     };
     let all = [
@@ -261,6 +262,8 @@ async fn a_rollout_without_a_version_admits_only_commands_that_all_read_alike() 
     let old = futures::future::join_all([1, 2, 3].map(|id| old::start(&cluster, id))).await;
     old[0].shutdown().await.unwrap();
     let one = new::start(&cluster, 1).await;
+    // A refusal names the first member that has a link.
+    eventually(async || one.node().report().await.unwrap().links.len() == 2).await;
 
     let bytes = |command: new::Command| encode(&command).unwrap();
     let without_fields = |name| encode(&BTreeMap::from([(name, BTreeMap::<u8, u8>::new())]));
@@ -273,8 +276,8 @@ async fn a_rollout_without_a_version_admits_only_commands_that_all_read_alike() 
         (encode(&BTreeMap::from([("Count", 300)])).unwrap(), "300"),
         (without_fields("Rate").unwrap(), "reads \"rate\" as"),
         (bytes(new::Command::Bare { tip: None }), "tip"),
-        // This one needs several frames.
-        (payments(30_000, Some(50))[1].clone(), "tip"),
+        // This one just needs several frames. An inquiry has only 2 s, also on a busy machine.
+        (payments(13_500, Some(50))[1].clone(), "tip"),
     ];
     refused.extend(payments(12, Some(50)).map(|it| (it, "tip")));
     let mut admitted = vec![
@@ -380,7 +383,7 @@ fn a_hung_member_of_another_build_does_not_stop_the_writes() {
         .unwrap();
     let _three = hung.block_on(new::start(&cluster, 3));
     let is_linked = async || old[0].node().report().await.unwrap().links.len() == 2;
-    hung.block_on(synod_testkit::wait::eventually(is_linked));
+    hung.block_on(eventually(is_linked));
     assert_says(hung.block_on(submit(Some(50))), "node 3");
     running.block_on(submit(None)).unwrap();
 
@@ -391,7 +394,7 @@ fn a_hung_member_of_another_build_does_not_stop_the_writes() {
     assert!(running.block_on(is_linked()));
 
     let is_asked = async || submit(Some(50)).await.is_err();
-    hung.block_on(synod_testkit::wait::eventually(is_asked));
+    hung.block_on(eventually(is_asked));
 }
 
 #[tokio::test]
