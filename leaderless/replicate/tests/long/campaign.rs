@@ -30,9 +30,11 @@ const RARE: &[(&str, u64)] = &[
     ("writes with an unknown outcome", 1_000),
 ];
 
+const KEPT: &str = "9907955539724264036 # a crash leaves a gap, and with it a tombstone";
+
 #[test]
 fn no_seed_breaks_a_promise() {
-    let campaign = seeds::campaign(40, "");
+    let campaign = seeds::campaign(40, KEPT);
     let campaign = campaign
         .replay_with("SYNOD_SEED={seed} cargo long-tests -p synod-replicate campaign::no_seed");
     seeds::assert_passed(&campaign.run(&simulation(Workload::Faithful)), RARE);

@@ -43,6 +43,7 @@ pub(crate) struct Cluster {
     /// The index of the latest layout that all data has followed.
     settled: usize,
     ledger: Ledger,
+    has_crashed: bool,
     /// Whether all replicas were equal after the end of faults.
     is_at_rest: bool,
 }
@@ -132,6 +133,7 @@ impl ScenarioFactory<Replicas> for Workload {
             workload: *self,
             settled: 0,
             ledger: Ledger::default(),
+            has_crashed: false,
             is_at_rest: false,
             setup,
             keys,
@@ -250,6 +252,7 @@ impl Scenario<Replicas> for Cluster {
     }
 
     fn on_node_crash(&mut self, context: &mut Context<'_>, node: usize) {
+        self.has_crashed = true;
         for open in core::mem::take(&mut self.nodes[node].open).into_values() {
             if let Open::Request { client, id } = open {
                 self.ledger.history.unknown(id);

@@ -117,10 +117,19 @@ impl Cluster {
             let copies = Vec::from_iter(self.copies(context, key));
             return Some(format!("the replicas of {key:?} have {copies:#?}"));
         }
-        // A lost disk can take a write whose successor survives. No floor passes that gap.
-        let has_gaps = !self.ledger.losses.is_empty();
         let tombstones = self.tombstones(context);
-        (tombstones > 0 && !has_gaps).then(|| format!("{tombstones} tombstones remain"))
+        (tombstones > 0 && !self.has_gaps(context))
+            .then(|| format!("{tombstones} tombstones remain"))
+    }
+
+    /// Returns whether a write may be lost whose successor survives. No floor passes that gap.
+    ///
+    /// A lost disk can take any write. A crash takes only one that no disk has stored, which is so
+    /// rare that the nodes must have found the gap.
+    fn has_gaps(&self, context: &Context<'_>) -> bool {
+        let mut machines = (0..context.size()).filter_map(|node| context.machine(node));
+        let has_found = |replica| format!("{replica:?}").contains("gaps: Vector([Dot");
+        !self.ledger.losses.is_empty() || self.has_crashed && machines.any(has_found)
     }
 
     fn tombstones(&self, context: &Context<'_>) -> usize {
