@@ -128,7 +128,7 @@ MayConfigure(s, kind, voters) ==
 
 Propose(n, kind, data) ==
     /\ node[n].role = "leader"
-    /\ kind = "command" \/ MayConfigure(node[n], kind, data)
+    /\ kind \in {"command", "blank"} \/ MayConfigure(node[n], kind, data)
     /\ Lead(n, Extend(node[n], Entry(node[n].term, kind, data)))
 
 \* Only an entry of the leader's term is committed by counting (Raft, section 5.4.2).

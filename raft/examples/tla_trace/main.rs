@@ -8,7 +8,7 @@ mod values;
 
 use std::time::Duration;
 
-use synod_core::machine::{Envelope, Rng};
+use synod_core::machine::{Envelope, Link, LinkId, Rng};
 use synod_core::replicated_log::LogLimits;
 use synod_core::{Change, Instant, Machine, NodeId, ReplicatedLog, Role};
 use synod_raft::planted::{Bug, ChangeBug};
@@ -48,6 +48,8 @@ struct Cluster {
     now: Instant,
     nodes: Vec<Traced>,
     network: Vec<(Instant, Envelope<Message>)>,
+    /// The number of each node's last start. A link has the greater number of its ends.
+    starts: [u64; NODES.len()],
     isolated_until: [Instant; NODES.len()],
     stalled_until: [Instant; NODES.len()],
 }
@@ -71,14 +73,29 @@ impl Cluster {
             nodes.push(Traced::new(config, rng.next_u64())?);
         }
         let now = Instant::START;
-        Ok(Self {
+        let mut cluster = Self {
             rng,
             now,
             nodes,
             network: Vec::new(),
+            starts: [0; NODES.len()],
             isolated_until: [now; NODES.len()],
             stalled_until: [now; NODES.len()],
-        })
+        };
+        (0..NODES.len()).try_for_each(|slot| cluster.connect(slot))?;
+        Ok(cluster)
+    }
+
+    /// Gives a node that has started new links. On an old one, a peer would take it for the earlier
+    /// process, and its disk for an older copy.
+    fn connect(&mut self, slot: usize) -> Result {
+        self.starts[slot] = self.starts.into_iter().max().unwrap_or(0) + 1;
+        let (now, link) = (self.now, Link::Up(LinkId(self.starts[slot])));
+        for peer in (0..NODES.len()).filter(|peer| *peer != slot) {
+            self.nodes[slot].input(now, |raft| raft.link(now, NODES[peer], link))?;
+            self.nodes[peer].input(now, |raft| raft.link(now, NODES[slot], link))?;
+        }
+        Ok(())
     }
 
     fn inject_faults(&mut self, slot: usize) -> Result {
@@ -94,6 +111,7 @@ impl Cluster {
             0 => {
                 let kept = self.rng.within(0, node.pending_records() as u64);
                 node.crash(self.now, kept as usize, self.rng.next_u64())?;
+                self.connect(slot)?;
             }
             1 => self.isolated_until[slot] = until,
             2 => self.stalled_until[slot] = until,
@@ -148,8 +166,10 @@ impl Cluster {
     fn deliver(&mut self) -> Result {
         for (_, envelope) in self.network.extract_if(.., |(at, _)| *at <= self.now) {
             let [from, to] = [envelope.from, envelope.to].map(|id| id.0 as usize - 1);
+            let is_open = envelope.link.0 == self.starts[from].max(self.starts[to]);
             // The isolated nodes form a partition of their own.
-            if (self.now < self.isolated_until[from]) == (self.now < self.isolated_until[to]) {
+            let is_isolated = |slot: usize| self.now < self.isolated_until[slot];
+            if is_open && is_isolated(from) == is_isolated(to) {
                 self.nodes[to].receive(self.now, envelope)?;
             }
         }

@@ -4,13 +4,13 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::fmt::Display;
 
-use synod_core::machine::{Envelope, Link, LinkId, Output, WriteId};
+use synod_core::machine::{Envelope, Output, WriteId};
 use synod_core::replicated_log::{LogEvent, LogRecord, MemoryLog};
 use synod_core::{Instant, Machine, ReplicatedLog, Role};
 use synod_raft::{Body, ConfigBuilder, Message, Raft};
 
+use crate::Result;
 use crate::values::{self, Image};
-use crate::{NODES, Result};
 
 /// A machine with its disk.
 pub(crate) struct Traced {
@@ -222,11 +222,5 @@ impl Traced {
 }
 
 fn start(config: ConfigBuilder, disk: &MemoryLog, now: Instant) -> Result<Raft> {
-    let config = config.build()?;
-    let id = config.id();
-    let mut raft = Raft::new(config, disk.restored(usize::MAX), now)?;
-    for peer in NODES.into_iter().filter(|peer| *peer != id) {
-        raft.link(now, peer, Link::Up(LinkId(1)));
-    }
-    Ok(raft)
+    Ok(Raft::new(config.build()?, disk.restored(usize::MAX), now)?)
 }
