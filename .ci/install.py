@@ -21,6 +21,9 @@ GUIDE_MAIN = "#[tokio::main] async fn main() { _ = tokio::signal::ctrl_c().await
 # The page on testing has only fragments. Its install line must give a test the function that they call.
 TESTING_MAIN = "#[cfg(test)] use synod::test::check as _; fn main() {}"
 
+# The page on own I/O has the reader copy an example from here, with the directory of its modules.
+NODE_EXAMPLES = ROOT / "base/node/examples"
+
 
 def blocks(page: Path, language: str) -> list[str]:
     return re.findall(rf"^```{language}[^\n]*\n(.*?)^```", page.read_text(), re.MULTILINE | re.DOTALL)
@@ -29,6 +32,8 @@ def blocks(page: Path, language: str) -> list[str]:
 def program(page: Path) -> str:
     if page.name == "testing.md":
         return TESTING_MAIN
+    if page.name == "own-io.md":
+        return (NODE_EXAMPLES / "custom_storage.rs").read_text()
     code = blocks(page, "rust")
     return "".join([*code[:2], GUIDE_MAIN]) if page.name == "guide.md" else code[0]
 
@@ -44,6 +49,8 @@ def installs(page: Path, lines: str, code: str, crate: Path) -> bool:
     # The tested versions of other crates, so that a release elsewhere does not decide this check.
     shutil.copy(ROOT / "Cargo.lock", crate)
     (crate / "src/main.rs").write_text(code)
+    if page.name == "own-io.md":
+        shutil.copytree(NODE_EXAMPLES / "own_io", crate / "src/own_io")
     typed = subprocess.run(
         ["sh", "-ec", f"{lines}\ncargo check --all-targets"],
         cwd=crate,
