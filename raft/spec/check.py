@@ -38,7 +38,7 @@ BUGS = {
     "CommitOldTermByCounting": 0,
     "MajorityMinusOne": 0,
     "VoteForStaleLog": 4,
-    "AppendUnchecked": 16,
+    "AppendUnchecked": 17,
     "TruncateMatching": 0,
     "CommitBeyondMatch": 0,
     "AckBeforeSync": 0,
