@@ -63,6 +63,10 @@ pub trait Store: Send + Sync + 'static {
     fn max_lock_batch(&self) -> usize {
         1
     }
+
+    /// Learns whether the client of locks expects no payloads, so that `listen` needs no probes.
+    #[doc(hidden)]
+    fn set_resting(&self, _client_rests: bool) {}
 }
 
 /// The result of [`Store::read`].

@@ -69,4 +69,9 @@ pub trait LockServer: Send + Sync + 'static {
     fn notices(&self, client: ClientId) -> BoxStream<'static, Notice> {
         self.wakeups(client).map(Notice::wake).boxed()
     }
+
+    /// Learns whether the client neither holds nor awaits a lock. The stream of notices needs no
+    /// probes while that lasts. Only the servers of this project override it.
+    #[doc(hidden)]
+    fn set_resting(&self, _client_rests: bool) {}
 }

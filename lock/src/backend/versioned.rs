@@ -307,4 +307,10 @@ impl<S: LockStore> LockServer for Versioned<S> {
         self.has_wakeups.store(remote.is_some(), Ordering::Relaxed);
         stream::select(self.local.notices(client), stream::iter(remote).flatten()).boxed()
     }
+
+    fn set_resting(&self, client_rests: bool) {
+        if let Some(store) = self.store.as_store() {
+            store.set_resting(client_rests);
+        }
+    }
 }

@@ -73,6 +73,7 @@ impl Renewals {
             replies: Vec::new(),
             noticed: Vec::new(),
             alarm: None,
+            rests: false,
         };
         let mut jobs = FuturesUnordered::new();
         poll_fn(|cx| {
@@ -148,6 +149,8 @@ struct Driver<'a> {
     replies: Vec<(usize, Replies)>,
     noticed: Vec<Notice>,
     alarm: Option<(Instant, BoxFuture<'a, ()>)>,
+    /// Whether the servers were last told that the client is idle.
+    rests: bool,
 }
 
 /// The calls of one round trip, with their results.
@@ -175,7 +178,13 @@ impl Driver<'_> {
         if self.poll_alarm(cx, deadline) || has_inputs {
             cx.waker().wake_by_ref();
         }
-        deadline.is_none() && self.requests.is_empty() && !has_inputs
+
+        let is_idle = deadline.is_none() && self.requests.is_empty() && !has_inputs;
+        if core::mem::replace(&mut self.rests, is_idle) != is_idle {
+            let servers = self.shared.servers.iter();
+            servers.for_each(|server| server.set_resting(is_idle));
+        }
+        is_idle
     }
 
     fn poll_inputs(&mut self, cx: &mut Context<'_>) {
