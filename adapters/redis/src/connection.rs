@@ -30,12 +30,23 @@ pub trait Connection: Send + Sync + 'static {
         false
     }
 
-    /// Returns connections that end with one client of locks, and whether they refuse a primary
-    /// that is cut off. Only strict ones may.
+    /// Returns connections that end with one client of locks, and whether they have enough
+    /// Sentinels for [`has_majority`](Self::has_majority). Guarded ones obey a majority of the
+    /// Sentinels even if it names a server that they cannot use.
     #[doc(hidden)]
-    fn for_locks(&self, _is_strict: bool) -> Option<(Box<dyn Connection>, bool)> {
+    fn for_locks(&self, _is_guarded: bool) -> Option<(Box<dyn Connection>, bool)> {
         None
     }
+
+    /// Returns whether a majority of the Sentinels has just named the primary.
+    #[doc(hidden)]
+    async fn has_majority(&self) -> bool {
+        false
+    }
+
+    /// Tells the connections of one client of locks whether its subscription needs no probes.
+    #[doc(hidden)]
+    fn set_resting(&self, _client_rests: bool) {}
 }
 
 impl fmt::Debug for dyn Connection {

@@ -1,6 +1,8 @@
 //! A connection of the application.
 
+use alloc::sync::Arc;
 use core::fmt;
+use core::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use redis::Client;
 use redis::aio::ConnectionLike;
@@ -16,6 +18,7 @@ pub struct Existing<C> {
     address: String,
     client: Client,
     connection: C,
+    client_rests: Arc<AtomicBool>,
 }
 
 impl<C> Existing<C> {
@@ -25,6 +28,7 @@ impl<C> Existing<C> {
             address: wire::address(&client),
             client,
             connection,
+            client_rests: Arc::default(),
         }
     }
 }
@@ -41,7 +45,18 @@ impl<C: ConnectionLike + Clone + Send + Sync + 'static> Connection for Existing<
     }
 
     async fn subscribe(&self, channel: &str) -> Result<Option<Messages>, CommandError> {
-        wire::subscribe(&self.client, channel).await.map(Some)
+        let rests = Arc::clone(&self.client_rests);
+        let messages = wire::subscribe(&self.client, channel, move || !rests.load(Relaxed));
+        messages.await.map(Some)
+    }
+
+    fn for_locks(&self, _: bool) -> Option<(Box<dyn Connection>, bool)> {
+        let own = Self::new(self.client.clone(), self.connection.clone());
+        Some((Box::new(own), false))
+    }
+
+    fn set_resting(&self, client_rests: bool) {
+        self.client_rests.store(client_rests, Relaxed);
     }
 }
 

@@ -2,6 +2,7 @@
 
 use alloc::sync::Arc;
 use core::pin::pin;
+use core::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use core::time::Duration;
 use std::sync::Mutex;
 use std::time::Instant;
@@ -17,14 +18,16 @@ use crate::connection::Messages;
 use crate::error::CommandError;
 use crate::sync::guard;
 
-/// A runtime that is suspended sends no probes. Firewalls drop idle connections silently, and a
-/// command that finds this out has an unknown outcome.
+/// Firewalls drop idle connections silently, and a command that finds this out has an unknown
+/// outcome. So a link is replaced after this time without a probe.
 const MAX_IDLE: Duration = Duration::from_secs(25);
 
 const ENDED: &str = "it has fallen silent, or there is another primary";
 
 pub(super) struct Link {
     connection: MultiplexedConnection,
+    /// Whether the link has had a use since the last probe, whose reply follows all earlier ones.
+    pub(super) is_used: Arc<AtomicBool>,
     probed: Arc<Mutex<Instant>>,
     probes: AbortHandle,
     /// The end of the probes, which is the end of the link.
@@ -41,12 +44,20 @@ impl Link {
 
         let probed = Arc::new(Mutex::new(Instant::now()));
         let time = Arc::clone(&probed);
-        let probes = tokio::spawn(wire::silence(connection.clone(), move |connection| {
-            let time = Arc::clone(&time);
-            wire::query(connection, &["PING"]).inspect(move |_| *guard(&time) = Instant::now())
-        }));
+        let is_used = Arc::new(AtomicBool::new(false));
+        let was_used = Arc::clone(&is_used);
+        let is_due = move || was_used.swap(false, Relaxed);
+        let probes = tokio::spawn(wire::silence(
+            connection.clone(),
+            is_due,
+            move |connection| {
+                let time = Arc::clone(&time);
+                wire::query(connection, &["PING"]).inspect(move |_| *guard(&time) = Instant::now())
+            },
+        ));
         Ok(Arc::new(Self {
             connection,
+            is_used,
             probed,
             probes: probes.abort_handle(),
             end: probes.map(drop).boxed().shared(),
@@ -55,6 +66,7 @@ impl Link {
 
     /// Sends a command, and waits for its reply while the link lasts.
     pub(super) async fn query(&self, words: &[&str]) -> Reply<Value> {
+        self.is_used.store(true, Relaxed);
         let reply = pin!(wire::query(self.connection.clone(), words));
         match select(reply, self.end.clone()).await {
             Either::Left((reply, _)) => reply,
@@ -68,7 +80,11 @@ impl Link {
     }
 
     pub(super) fn has_ended(&self) -> bool {
-        self.probes.is_finished() || guard(&self.probed).elapsed() > MAX_IDLE
+        self.probes.is_finished()
+    }
+
+    pub(super) fn may_be_forgotten(&self) -> bool {
+        guard(&self.probed).elapsed() > MAX_IDLE
     }
 
     /// Returns whether the server has closed the connection, without a round trip. The driver shows

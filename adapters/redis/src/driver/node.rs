@@ -1,6 +1,7 @@
 //! The connection to one server, which is opened on demand.
 
 use alloc::sync::Arc;
+use core::sync::atomic::Ordering::Relaxed;
 use core::time::Duration;
 use std::sync::Mutex;
 use std::time::Instant;
@@ -78,10 +79,21 @@ impl Node {
     }
 
     /// Subscribes on another connection. Its failure spares the link, which may be irreplaceable.
-    pub(super) async fn subscribe(&self, channel: &str) -> Reply<Messages> {
+    /// Both are probed while `is_due`.
+    pub(super) async fn subscribe(
+        &self,
+        channel: &str,
+        is_due: impl Fn() -> bool + Send + 'static,
+    ) -> Reply<Messages> {
         let (link, opened) = self.link().await?;
         let client = login(self.client.clone(), self.password.clone()).await?;
-        let messages = wire::subscribe(&client, channel).await;
+        let is_used = Arc::clone(&link.is_used);
+        let is_due = move || {
+            let is_due = is_due();
+            is_used.fetch_or(is_due, Relaxed);
+            is_due
+        };
+        let messages = wire::subscribe(&client, channel, is_due).await;
         let messages = messages.map_err(|error| self.excuse(error))?;
         self.judge(opened, None);
         Ok(link.bind(messages))
@@ -104,7 +116,9 @@ impl Node {
         let mut state = guard(&self.state);
         let now = Instant::now();
         let has_rested = state.expires.is_none() && state.judged + REST <= now;
-        let is_lost = |link: &Link| link.has_ended() || (has_rested && link.is_closed());
+        let is_lost = |link: &Link| {
+            link.has_ended() || link.may_be_forgotten() || (has_rested && link.is_closed())
+        };
         if state.expires.is_some_and(|at| at <= now) || state.open().is_some_and(is_lost) {
             let calls = select_all((0..CALLS).map(|earlier| {
                 let client = login(self.client.clone(), self.password.clone());
@@ -152,7 +166,7 @@ impl State {
 }
 
 /// Returns whether a new connection may do better than the one that had this error.
-fn is_unfit(error: &CommandError) -> bool {
+pub(super) fn is_unfit(error: &CommandError) -> bool {
     !matches!(error, CommandError::Refused(text) if !is_outage(text) && !is_login(text))
 }
 

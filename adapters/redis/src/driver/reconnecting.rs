@@ -2,6 +2,7 @@
 
 use alloc::sync::Arc;
 use core::fmt;
+use core::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::collections::HashMap;
 use std::sync::Mutex;
 
@@ -23,9 +24,10 @@ const MAX_REDIRECTS: usize = 3;
 /// them within each tokio runtime, but each client of locks has its own. The runtime needs timers.
 /// Dropping a command does not affect other commands.
 ///
-/// It probes each connection and subscription every second. It connects again after an error of the
-/// socket, after 2 s without a reply, and if the server is not the primary or asks for a login. The
-/// pause between attempts grows to 500 ms, and is 2 s if the server reports an outage.
+/// It sends `PING` every second while it has commands or a subscription, and is silent otherwise. It
+/// connects again after an error of the socket, after 2 s without a reply, after a rest of 25 s, and
+/// if the server is not the primary or asks for a login. The pause between attempts grows to 500 ms,
+/// and is 2 s if the server reports an outage.
 ///
 /// ```no_run
 /// use synod_redis::{RedisLimits, RedisLocks, driver::Reconnecting};
@@ -42,7 +44,8 @@ pub struct Reconnecting {
     kind: Kind,
     seeds: Vec<Client>,
     password: Option<Password>,
-    needs_majority: bool,
+    obeys_majority: bool,
+    client_rests: Arc<AtomicBool>,
     routes: Arc<Mutex<HashMap<Id, Arc<Routes>>>>,
 }
 
@@ -72,7 +75,8 @@ impl Reconnecting {
             kind,
             seeds,
             password: None,
-            needs_majority: false,
+            obeys_majority: false,
+            client_rests: Arc::default(),
             routes: Arc::default(),
         }
     }
@@ -84,7 +88,7 @@ impl Reconnecting {
                 self.kind.clone(),
                 self.seeds.clone(),
                 self.password.clone(),
-                self.needs_majority,
+                self.obeys_majority,
             )
         };
         let mut all = guard(&self.routes);
@@ -124,21 +128,40 @@ impl Connection for Reconnecting {
     }
 
     async fn subscribe(&self, channel: &str) -> Result<Option<Messages>, CommandError> {
-        let node = self.routes().route(channel).await?;
-        node.subscribe(channel).await.map(Some)
+        let routes = self.routes();
+        let (rests, demand) = (Arc::clone(&self.client_rests), Arc::clone(&routes.demand));
+        let is_due = move || {
+            let is_due = !rests.load(Relaxed);
+            if is_due {
+                // The subscription must follow a failover, also without commands.
+                demand.notify_one();
+            }
+            is_due
+        };
+        let node = routes.route(channel).await?;
+        node.subscribe(channel, is_due).await.map(Some)
     }
 
     fn is_cluster(&self) -> bool {
         matches!(self.kind, Kind::Cluster)
     }
 
-    fn for_locks(&self, is_strict: bool) -> Option<(Box<dyn Connection>, bool)> {
+    fn for_locks(&self, is_guarded: bool) -> Option<(Box<dyn Connection>, bool)> {
         let mut own = self.clone();
         own.routes = Arc::default();
+        own.client_rests = Arc::default();
+        own.obeys_majority = is_guarded;
         // A majority of fewer Sentinels would survive no failure.
-        let votes = is_strict && matches!(&self.kind, Kind::Service(all, _) if all.len() >= 3);
-        own.needs_majority = votes;
-        Some((Box::new(own), votes))
+        let has_voters = matches!(&self.kind, Kind::Service(all, _) if all.len() >= 3);
+        Some((Box::new(own), has_voters))
+    }
+
+    async fn has_majority(&self) -> bool {
+        self.routes().has_majority().await
+    }
+
+    fn set_resting(&self, client_rests: bool) {
+        self.client_rests.store(client_rests, Relaxed);
     }
 }
 

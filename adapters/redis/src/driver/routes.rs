@@ -5,28 +5,34 @@ use alloc::sync::{Arc, Weak};
 use core::time::Duration;
 use std::sync::Mutex;
 
-use futures::future::{join_all, select_ok};
+use futures::future::{FutureExt as _, join_all, select_ok};
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use redis::{Client, ConnectionAddr, Value};
 use synod_hashring::tag;
 use synod_time::connection::{PROBE_INTERVAL, Password};
-use tokio::sync::SetOnce;
+use synod_time::{Backoff, TokioClock, timeout};
+use tokio::sync::{Notify, SetOnce, watch};
 use tokio::time::Instant;
 
-use super::node::Node;
+use super::node::{Node, is_unfit};
 use super::wire::{self, Reply, limited, parse};
 use crate::error::CommandError;
 use crate::failure::{SENTINEL_LOGIN, is_login};
 use crate::sync::guard;
 
-/// Redirections correct the map of a Cluster at once. Only new replicas wait for this interval.
-const MAP_INTERVAL: Duration = Duration::from_secs(10);
+/// Redirections correct the map of a Cluster at once. Only new replicas wait for this pause. It
+/// begins short, because the map of a new Cluster lacks the replicas that have had no write.
+const MAP_PAUSE: Backoff = Backoff::up_to_times(PROBE_INTERVAL, 10);
 
-/// The time for which a majority counts, from the question. Locks reach a successor only once a
-/// majority names it, and its quarantine then adds this time: `MAX_LAG` in `server.lua`.
+/// The time for which a majority counts, from the question. The quarantine of a successor adds this
+/// time: `MAX_LAG` in `server.lua`.
 const MANDATE: Duration = Duration::from_secs(3);
 
-const NO_MAJORITY: &str = "locks need a majority of its Sentinels to name one live primary";
+/// The longest wait for the Sentinels after a rest. A command then goes to the last primary.
+const VERIFICATION: Duration = Duration::from_millis(500);
+
+/// The server with the most votes, and whether these are a majority.
+type Tally = (Reply<Arc<Node>>, bool);
 
 #[derive(Clone)]
 pub(super) enum Kind {
@@ -36,17 +42,27 @@ pub(super) enum Kind {
     Service(Vec<Client>, String),
 }
 
+#[derive(Clone)]
+struct Election {
+    primary: Reply<Arc<Node>>,
+    has_majority: bool,
+    expires: Instant,
+}
+
 pub(super) struct Routes {
     /// The configured servers. With Sentinels, only the settings of the primary.
     seeds: Vec<Client>,
+    first_address: String,
     password: Option<Password>,
-    needs_majority: bool,
+    obeys_majority: bool,
     /// The servers by their addresses.
     nodes: Mutex<BTreeMap<String, Arc<Node>>>,
     /// The owners of the slots of a Cluster.
     owners: Mutex<BTreeMap<u16, Arc<Node>>>,
-    /// The answer of the Sentinels, and the time of the question.
-    primary: Mutex<Option<(Reply<Arc<Node>>, Instant)>>,
+    /// The last answer of the Sentinels.
+    election: watch::Sender<Option<Election>>,
+    /// Each use notifies it, and the task rests until then.
+    pub(super) demand: Arc<Notify>,
     /// Set once commands can be routed.
     ready: SetOnce<()>,
 }
@@ -57,37 +73,62 @@ impl Routes {
         kind: Kind,
         seeds: Vec<Client>,
         password: Option<Password>,
-        needs_majority: bool,
+        obeys_majority: bool,
     ) -> Arc<Self> {
         let routes = Arc::new(Self {
+            first_address: wire::address(&seeds[0]),
             seeds,
             password,
-            needs_majority,
+            obeys_majority,
             nodes: Mutex::default(),
             owners: Mutex::default(),
-            primary: Mutex::default(),
+            election: watch::Sender::new(None),
+            demand: Arc::default(),
             ready: SetOnce::new(),
         });
         routes.keep(Vec::new());
-        tokio::spawn(Self::follow(Arc::downgrade(&routes), kind));
+        let demand = Arc::clone(&routes.demand);
+        tokio::spawn(Self::follow(Arc::downgrade(&routes), kind, demand));
         routes
+    }
+
+    /// Returns whether a majority of the Sentinels has named the primary within [`MANDATE`].
+    pub(super) async fn has_majority(&self) -> bool {
+        let election = self.current_election().await;
+        election.is_some_and(|it| it.has_majority && Instant::now() < it.expires)
+    }
+
+    /// Returns the answer of the Sentinels, if there are any. After a rest it awaits a new one.
+    async fn current_election(&self) -> Option<Election> {
+        self.demand.notify_one();
+        self.ready.wait().await;
+        // A limiter has a short time-out, which Sentinels that hang would use up after each rest.
+        let is_awaited = |it: &Election| {
+            it.expires <= Instant::now()
+                && (self.obeys_majority || it.has_majority || it.primary.is_err())
+        };
+        let last = self.election.borrow().clone()?;
+        if !is_awaited(&last) {
+            return Some(last);
+        }
+        let mut elections = self.election.subscribe();
+        let next = elections.wait_for(|next| !next.as_ref().is_some_and(is_awaited));
+        _ = timeout(&TokioClock::new(), VERIFICATION, next).await;
+        self.election.borrow().clone()
     }
 
     /// Returns the owner of a key. If the owner has failed, another node may know its successor.
     pub(super) async fn route(&self, key: &str) -> Reply<Arc<Node>> {
-        self.ready.wait().await;
-        match guard(&self.primary).clone() {
+        match self.current_election().await.map(|it| it.primary) {
             // Only the question to the Sentinels was sent, and not the command.
-            Some((Err(CommandError::NoReply(text)), _)) => return Err(CommandError::NotSent(text)),
-            Some((Ok(_), asked)) if self.needs_majority && asked.elapsed() >= MANDATE => {
-                return Err(CommandError::NotSent(NO_MAJORITY.to_owned()));
-            }
-            Some((primary, _)) => return primary,
+            Some(Err(CommandError::NoReply(text))) => return Err(CommandError::NotSent(text)),
+            Some(primary) => return primary,
             None => {}
         }
         let (nodes, owners) = (guard(&self.nodes), guard(&self.owners));
         let owner = (!owners.is_empty()).then(|| owners.get(&slot(key)));
-        let owner = owner.flatten().filter(|node| node.unanswered().is_none());
+        let owner = owner.flatten().or_else(|| nodes.get(&self.first_address));
+        let owner = owner.filter(|node| node.unanswered().is_none());
         let node = owner.or_else(|| nodes.values().min_by_key(|node| node.unanswered()));
         Ok(Arc::clone(node.expect("a URL has a host")))
     }
@@ -105,53 +146,56 @@ impl Routes {
         Some(target)
     }
 
-    async fn follow(weak: Weak<Self>, kind: Kind) {
+    /// Asks for the primaries in each interval in which the routes were used.
+    async fn follow(weak: Weak<Self>, kind: Kind, demand: Arc<Notify>) {
         let (sentinels, pause) = match &kind {
-            Kind::Service(sentinels, _) => (sentinels.clone(), PROBE_INTERVAL),
-            Kind::Server | Kind::Cluster => (Vec::new(), MAP_INTERVAL),
+            Kind::Service(all, _) => (all.clone(), Backoff::up_to_times(PROBE_INTERVAL, 1)),
+            Kind::Server | Kind::Cluster => (Vec::new(), MAP_PAUSE),
         };
         let sentinels = Vec::from_iter(sentinels.into_iter().map(|one| Node::new(one, None)));
+        let (mut round, mut may_be_in_cluster) = (0_u32, true);
         while let Some(routes) = weak.upgrade() {
             let now = Instant::now();
             match &kind {
                 Kind::Service(_, name) => routes.adopt(routes.elect(&sentinels, name).await, now),
-                // A redirection shows that a server belongs to a Cluster.
-                Kind::Server if guard(&routes.owners).is_empty() => {}
-                Kind::Server | Kind::Cluster => _ = routes.learn_slots().await,
+                Kind::Cluster => _ = routes.learn_slots(true).await,
+                Kind::Server => {
+                    _ = routes.ready.set(());
+                    // Until a server redirects, the other nodes only stand in for it. Their
+                    // addresses may not work from here.
+                    let has_redirected = !guard(&routes.owners).is_empty();
+                    if has_redirected || may_be_in_cluster {
+                        let map = routes.learn_slots(has_redirected).await;
+                        may_be_in_cluster = map.err().is_none_or(|error| is_unfit(&error));
+                    }
+                }
             }
             _ = routes.ready.set(());
             drop(routes);
-            tokio::time::sleep_until(now + pause).await;
+            tokio::time::sleep_until(now + pause.ceiling(round)).await;
+            round = round.saturating_add(1);
+            demand.notified().await;
         }
     }
 
-    /// Returns the live primary that most Sentinels name. A majority need not wait for the others.
-    async fn elect(&self, sentinels: &[Arc<Node>], name: &str) -> Reply<Arc<Node>> {
-        let ask = |sentinel| limited(self.vote(Arc::clone(sentinel), name));
-        let mut answers = FuturesUnordered::from_iter(sentinels.iter().map(ask));
-        let mut votes: Vec<Reply<Arc<Node>>> = Vec::new();
-        let count = |votes: &[Reply<Arc<Node>>], vote: &Reply<Arc<Node>>| {
-            let agrees = |other: &&Arc<Node>| vote.as_ref().is_ok_and(|it| Arc::ptr_eq(it, other));
-            votes.iter().flatten().filter(agrees).count()
-        };
-        while let Some(answer) = answers.next().await {
-            // Of equals, the last in this list wins, which is the earliest answer.
-            votes.insert(0, answer.flatten());
-            if count(&votes, &votes[0]) > sentinels.len() / 2 {
-                return votes.remove(0);
-            }
+    /// Returns the live primary that most Sentinels name, or the server that a majority names if
+    /// these routes obey one.
+    async fn elect(&self, sentinels: &[Arc<Node>], name: &str) -> Tally {
+        let ask = |sentinel| self.ask(Arc::clone(sentinel), name).shared();
+        let votes = Vec::from_iter(sentinels.iter().map(ask));
+        if self.obeys_majority
+            && let named @ (_, true) = tally(votes.clone()).await
+        {
+            return named;
         }
-        if self.needs_majority && votes.iter().any(Result::is_ok) {
-            return Err(CommandError::NotSent(NO_MAJORITY.to_owned()));
-        }
-        let winner = votes.iter().max_by_key(|vote| count(&votes, vote));
-        winner.expect("a URL has a host").clone()
+        let check = |vote| async { as_primary(vote.await?).await };
+        tally(Vec::from_iter(votes.into_iter().map(check))).await
     }
 
-    /// Returns the server that a Sentinel names, unless it is dead or a replica.
-    async fn vote(&self, sentinel: Arc<Node>, name: &str) -> Reply<Arc<Node>> {
+    /// Returns the server that a Sentinel names.
+    async fn ask(&self, sentinel: Arc<Node>, name: &str) -> Reply<Arc<Node>> {
         let question = ["SENTINEL", "get-master-addr-by-name", name];
-        let answer: Option<(String, u16)> = match sentinel.query(&question).await {
+        let answer: Option<(String, u16)> = match limited(sentinel.query(&question)).await? {
             Err(CommandError::Refused(text)) if is_login(&text) => {
                 return Err(CommandError::Refused(SENTINEL_LOGIN.to_owned()));
             }
@@ -159,35 +203,32 @@ impl Routes {
         };
         let unknown = || CommandError::NotSent(format!("no Sentinel monitors {name:?}"));
         let (host, port) = answer.ok_or_else(unknown)?;
-
-        let node = self.node(moved(&self.seeds[0], &host, port));
-        match node.query(&["ROLE"]).await.and_then(parse::<Vec<Value>>) {
-            Ok(role) if role.first() == Some(&Value::BulkString(b"master".into())) => Ok(node),
-            Ok(_) => Err(CommandError::Refused("READONLY replica".to_owned())),
-            // An ACL may forbid the question.
-            Err(CommandError::Refused(_)) => Ok(node),
-            Err(error) => Err(error),
-        }
+        Ok(self.node(moved(&self.seeds[0], &host, port)))
     }
 
-    /// Records an election. A primary that needs no majority outlasts an outage of its Sentinels.
-    fn adopt(&self, elected: Reply<Arc<Node>>, asked: Instant) {
-        let mut primary = guard(&self.primary);
-        if let Some((Ok(old), _)) = &*primary
-            && !elected.as_ref().is_ok_and(|new| Arc::ptr_eq(old, new))
-        {
-            if elected.is_err() && !self.needs_majority {
-                return;
+    /// Records an election. A primary outlasts an outage of its Sentinels.
+    fn adopt(&self, (mut primary, has_majority): Tally, asked: Instant) {
+        let last = self.election.borrow().clone();
+        match (last.map(|last| last.primary), &primary) {
+            (Some(Ok(old)), Ok(new)) if !Arc::ptr_eq(&old, new) => {
+                // An old primary may never reply, or accept writes and then discard them.
+                old.close();
+                self.keep(vec![Arc::clone(new)]);
             }
-            // An old primary may never reply, or accept writes and then discard them.
-            old.close();
-            self.keep(vec![Arc::clone(elected.as_ref().unwrap_or(old))]);
+            (Some(Ok(old)), Err(_)) => primary = Ok(old),
+            _ => {}
         }
-        *primary = Some((elected, asked));
+        // An election without a majority may have waited for long, and vouches for nothing.
+        let expires = if has_majority { asked } else { Instant::now() } + MANDATE;
+        self.election.send_replace(Some(Election {
+            primary,
+            has_majority,
+            expires,
+        }));
     }
 
-    /// Takes the owners and their replicas from the first node that answers.
-    async fn learn_slots(&self) -> Reply<()> {
+    /// Takes the nodes from the first one that answers, and if `are_used` the owners of the slots.
+    async fn learn_slots(&self, are_used: bool) -> Reply<()> {
         let ask =
             async |node: Arc<Node>| Reply::Ok((node.query(&["CLUSTER", "SLOTS"]).await?, node));
         let known = Vec::from_iter(guard(&self.nodes).values().cloned().map(ask).map(Box::pin));
@@ -203,7 +244,9 @@ impl Routes {
                 listed.push(self.node(moved(&from.client, &host.unwrap_or_default(), port)));
             }
             let owned = |slot| Some((slot, Arc::clone(listed.get(owner)?)));
-            guard(&self.owners).extend((first..=last).filter_map(owned));
+            if are_used {
+                guard(&self.owners).extend((first..=last).filter_map(owned));
+            }
         }
         self.keep(listed);
         _ = self.ready.set(());
@@ -223,6 +266,45 @@ impl Routes {
     fn keep(&self, mut nodes: Vec<Arc<Node>>) {
         nodes.extend(self.seeds.iter().map(|seed| self.node(seed.clone())));
         guard(&self.nodes).retain(|_, node| nodes.iter().any(|it| Arc::ptr_eq(it, node)));
+    }
+}
+
+impl Drop for Routes {
+    /// Lets the task end.
+    fn drop(&mut self) {
+        self.demand.notify_one();
+    }
+}
+
+/// Counts votes as they arrive. A majority need not wait for the others.
+async fn tally(answers: Vec<impl Future<Output = Reply<Arc<Node>>>>) -> Tally {
+    let half = answers.len() / 2;
+    let mut answers = FuturesUnordered::from_iter(answers);
+    let mut votes: Vec<Reply<Arc<Node>>> = Vec::new();
+    let count = |votes: &[Reply<Arc<Node>>], vote: &Reply<Arc<Node>>| {
+        let agrees = |other: &&Arc<Node>| vote.as_ref().is_ok_and(|it| Arc::ptr_eq(it, other));
+        votes.iter().flatten().filter(agrees).count()
+    };
+    while let Some(answer) = answers.next().await {
+        // Of equals, the last in this list wins, which is the earliest answer.
+        votes.insert(0, answer);
+        if count(&votes, &votes[0]) > half {
+            return (votes.remove(0), true);
+        }
+    }
+    let winner = votes.iter().max_by_key(|vote| count(&votes, vote));
+    (winner.expect("a URL has a host").clone(), false)
+}
+
+/// Returns the server, unless it is dead or a replica.
+async fn as_primary(node: Arc<Node>) -> Reply<Arc<Node>> {
+    let role = limited(node.query(&["ROLE"])).await?;
+    match role.and_then(parse::<Vec<Value>>) {
+        Ok(role) if role.first() == Some(&Value::BulkString(b"master".into())) => Ok(node),
+        Ok(_) => Err(CommandError::Refused("READONLY replica".to_owned())),
+        // An ACL may forbid the question.
+        Err(CommandError::Refused(_)) => Ok(node),
+        Err(error) => Err(error),
     }
 }
 

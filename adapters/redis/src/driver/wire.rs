@@ -44,27 +44,35 @@ pub(super) fn split<T: FromRedisValue>(array: Value) -> Reply<(T, Vec<Value>)> {
     Ok((parse(Value::Array(head))?, tail))
 }
 
-/// Subscribes on a new connection. The probe is the same command, which an ACL therefore permits.
-pub(super) async fn subscribe(client: &Client, channel: &str) -> Reply<Messages> {
-    let probe = async |(mut sink, channel): (PubSubSink, String)| {
-        sink.subscribe(channel).await.map_err(not_connected)
-    };
+/// Subscribes on a new connection, which is probed while `is_due`.
+pub(super) async fn subscribe(
+    client: &Client,
+    channel: &str,
+    is_due: impl Fn() -> bool + Send + 'static,
+) -> Reply<Messages> {
     let subscriber = client.get_async_pubsub().await;
-    let (sink, messages) = subscriber.map_err(not_connected)?.split();
-    let subscriber = (sink, channel.to_owned());
-    probe(subscriber.clone()).await?;
+    let (mut sink, messages) = subscriber.map_err(not_connected)?.split();
+    sink.subscribe(channel).await.map_err(not_connected)?;
 
+    let ping = async |mut sink: PubSubSink| sink.ping::<Value>().await.map_err(not_connected);
     let payloads = messages.map(|message: Msg| message.get_payload_bytes().to_vec());
-    Ok(payloads.take_until(silence(subscriber, probe)).boxed())
+    Ok(payloads.take_until(silence(sink, is_due, ping)).boxed())
 }
 
-/// Probes a connection until it is closed or silent. An error reply is a sign of life.
-pub(super) async fn silence<C: Clone, T, F>(connection: C, probe: impl Fn(C) -> F)
-where
+/// Probes a connection in each interval in which that `is_due`, until it is closed or silent. An
+/// error reply is a sign of life.
+pub(super) async fn silence<C: Clone, T, F>(
+    connection: C,
+    is_due: impl Fn() -> bool,
+    probe: impl Fn(C) -> F,
+) where
     F: Future<Output = Reply<T>>,
 {
     loop {
         tokio::time::sleep(PROBE_INTERVAL).await;
+        if !is_due() {
+            continue;
+        }
         let reply = limited(probe(connection.clone())).await.flatten();
         if let Err(CommandError::NotSent(_) | CommandError::NoReply(_)) = reply {
             return;

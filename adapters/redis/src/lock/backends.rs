@@ -10,7 +10,7 @@ use synod_lock::{BestEffort, ServerError};
 
 use super::roster::Roster;
 use super::server::Server;
-use super::settings::LockSettings;
+use super::settings::{LockSettings, LonePrimary};
 use crate::connection::Connection;
 #[cfg(feature = "redis")]
 use crate::driver::urls;
@@ -133,16 +133,16 @@ impl RedLock {
             *prefix = format!("{{{prefix}}}");
         }
         let connections = self.connections.into_iter().enumerate();
-        connections.map(move |(position, mut connection)| {
-            let mut settings = self.settings.clone();
-            let is_strict = settings.max_ttl.is_some() && !settings.allows_lone_primary;
-            if let Some((own, refuses_cut_off)) = connection.for_locks(is_strict) {
-                connection = own.into();
-                settings.allows_lone_primary |= refuses_cut_off;
-            }
+        connections.map(move |(position, connection)| {
+            let is_guarded = self.settings.lone_primary() != LonePrimary::Allowed;
+            let (connection, has_voters) = match connection.for_locks(is_guarded) {
+                Some((own, has_voters)) => (own.into(), has_voters),
+                None => (connection, false),
+            };
             Server {
                 connection,
-                settings,
+                has_voters,
+                settings: self.settings.clone(),
                 roster: Arc::clone(&self.roster),
                 position,
                 clock: Arc::clone(&clock),

@@ -1,7 +1,8 @@
 
 -- Part 4: the requests of a batch, in their order. A lock with one owner takes a short path: SET NX
 -- PX, or a comparison and then SET or DEL. The reply is the id of the server and the answer to each
--- request, with NUL between them. An answer that begins with '-' is an error.
+-- request, with NUL between them. An answer that begins with '-' is an error. A '?' follows the id if
+-- this call has noticed that a replica has left.
 
 local count = (#KEYS - 1) / 3
 local first_counter = counter
@@ -77,7 +78,8 @@ local function execute(index, at)
 end
 
 -- Only a check with INFO stores an id, and empty ids would make all servers look like one.
-local answers, at = { has_info and id ~= '' and id or process }, 7
+local name = has_info and id ~= '' and id or process
+local answers, at = { has_lost_replica and name .. '?' or name }, 7
 for index = 1, count do
   local is_ok, text = pcall(execute, index, at)
   -- The server refuses every write, so the batch has had no effect. The driver must see this error,

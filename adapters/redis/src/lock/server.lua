@@ -3,7 +3,8 @@
 -- KEYS  1. a hash:  id       the run_id at the last check
 --                   process  the address of a table of Lua at the last check
 --                   parent   the replication id before the last promotion
---                   replicas `id` and `parent`, and the most replicas that this primary has had
+--                   replicas `id` and `parent`, the number of replicas that count, and ' stopped'
+--                            while the primary refuses because it may be cut off
 --                   since    the start of the last quarantine
 --                   checked  the time of the last check
 --                   token    the greatest token of any lock
@@ -15,7 +16,7 @@
 --       3. whether the client allows eviction
 --       4. whether the client has had a reply from this address
 --       5. the text that replaces INFO if scripts cannot call it, or else nothing
---       6. whether the client allows a primary that has lost its replicas
+--       6. the rule for replicas; see `check_replicas`
 --       7. the requests:  acquire         OWNER TTL MODE LABEL WAITING
 --                         renew           OWNER TTL TOKEN
 --                         release, retry  OWNER LINGER USED
@@ -58,10 +59,19 @@ local process = tostring(redis)
 local has_info = ARGV[5] == ''
 local known_parent = stored[6] or ''
 
--- Fails unless the primary and the replicas that it hears are a majority. It cannot tell a dead
--- replica from its successor, so it also counts those that have left. A backup has port 0.
-local function check_replicas(replication)
-  -- A replica that has reconnected is listed twice until its old connection times out.
+local has_lost_replica = false
+
+-- Fails unless the primary hears half of the replicas that count. A listed replica counts: if it is
+-- silent, it may be a new primary beyond a partition. A primary that has stopped for that reason
+-- keeps its count when the connections time out. Any other replica that has left counts by the rule:
+--
+--   listed   no: it has closed its connection, as at a restart
+--   unnamed  if no lock was used for max_ttl, since the Sentinels may be beyond the same partition
+--   strict   yes
+--   named    no, and nothing fails: a majority of the Sentinels names this primary
+local function check_replicas(replication, rule)
+  -- A backup has port 0. A replica that has reconnected is listed twice until its old connection
+  -- times out.
   local lags, online, heard = {}, 0, 0
   for address, lag in replication:gmatch('ip=([^,]*,port=[1-9]%d*),state=online,offset=%d+,lag=(%-?%d+)') do
     lags[address] = math.min(lags[address] or MAX_LAG, lag * 1000)
@@ -70,14 +80,19 @@ local function check_replicas(replication)
     online, heard = online + 1, heard + (lag < MAX_LAG and 1 or 0)
   end
   local reign = id .. known_parent .. ' '
-  local most = tonumber((call('HGET', server_key, 'replicas') or ''):match(reign .. '(%d+)') or 0)
-  if online > most then
-    most = online
-    redis.pcall('HSET', server_key, 'replicas', reign .. most)
+  local record = (call('HGET', server_key, 'replicas') or ''):match(reign .. '(%d.*)') or '0'
+  local had, is_named = tonumber(record:match('%d+')), rule == 'named'
+  local may_be_cut_off = record:find('stopped') or rule == 'unnamed' and now - checked > max_ttl
+  local count = math.max(online, (may_be_cut_off or rule == 'strict') and not is_named and had or 0)
+  local stops = 2 * heard < count and not is_named
+  local new_record = count .. (stops and (may_be_cut_off or heard < online) and ' stopped' or '')
+  if new_record ~= record then
+    local is_stored = type(redis.pcall('HSET', server_key, 'replicas', reign .. new_record)) == 'number'
+    has_lost_replica = is_stored and count < had and not is_named
   end
-  if 2 * heard < most then
+  if stops then
     error(format('NOREPLICAS it hears %d of its %d replicas, so another may be the primary: restore them, '
-      .. 'set `allow_lone_primary`, or if they are gone for good, run HDEL %s replicas', heard, most, server_key), 0)
+      .. 'set `allow_lone_primary`, or if they are gone for good, run HDEL %s replicas', heard, count, server_key), 0)
   end
 end
 
@@ -107,8 +122,8 @@ local function check()
     since, known_parent = now, parent
   end
   -- In a Cluster, a primary that is cut off stops by itself.
-  if max_ttl > 0 and ARGV[6] == 'false' and not server:find('_mode:cluster') then
-    check_replicas(replication)
+  if ARGV[6] ~= 'waived' and not server:find('_mode:cluster') then
+    check_replicas(replication, ARGV[6])
   end
   if policy ~= 'noeviction' and not memory:find('maxmemory:0%s') and ARGV[3] == 'false' then
     error('EVICTS ' .. policy, 0)

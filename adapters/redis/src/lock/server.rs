@@ -6,9 +6,10 @@ use alloc::sync::Arc;
 use core::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use core::time::Duration;
 use core::{iter, slice};
+use std::sync::Mutex;
 
 use futures::stream::{self, BoxStream, StreamExt as _};
-use synod_core::Clock;
+use synod_core::{Clock, Instant};
 use synod_lock::ServerError;
 use synod_lock::backend::LockServer;
 use synod_lock::protocol::{ClientId, Operation, Outcome, Owner, Request};
@@ -16,12 +17,13 @@ use synod_monitor::Task;
 use synod_time::timeout;
 
 use super::roster::Roster;
-use super::settings::LockSettings;
+use super::settings::{LockSettings, LonePrimary};
 use super::{reply, words};
 use crate::connection::{Connection, Messages};
 use crate::error::CommandError;
 use crate::failure::classify;
 use crate::script::Script;
+use crate::sync::guard;
 
 /// One script for all operations, so that a reload cannot let a release overtake its acquisition.
 static LOCK: Script = Script::new(concat!(
@@ -47,12 +49,19 @@ const RESUBSCRIBE: Duration = Duration::from_millis(500);
 const NO_INFO: &str = "scripts cannot call INFO, so a restart, a failover or an eviction may lose a \
     lease without a quarantine: permit INFO, or see \"Managed servers\" in the README of synod-redis";
 
+const REPLICA_LEFT: &str = "a replica has left, and the primary still grants locks. If that replica was \
+    promoted, stop this server, or a lock can have two holders: see \"Failovers\" in the README of synod-redis";
+
+const NO_MAJORITY: &str =
+    "`refuse_lone_primary` needs a majority of its Sentinels to name one primary";
+
 type Reply<T> = Result<T, CommandError>;
 
 #[derive(Clone)]
 pub(super) struct Server {
     pub(super) connection: Arc<dyn Connection>,
-
+    /// Whether the connection has enough Sentinels for a majority to count.
+    pub(super) has_voters: bool,
     pub(super) settings: LockSettings,
     pub(super) roster: Arc<Roster>,
     pub(super) position: usize,
@@ -66,6 +75,9 @@ pub(super) struct Flags {
     has_replied: AtomicBool,
     /// Whether scripts cannot call `INFO`, and the client has checked the eviction policy instead.
     lacks_info: AtomicBool,
+    client_rests: AtomicBool,
+    /// The time until which the first request after a rest may replace an idle connection.
+    waking_until: Mutex<Instant>,
 }
 
 impl Server {
@@ -80,11 +92,11 @@ impl Server {
         let keys = Vec::from_iter(keys.lines());
         let max_ttl = words::millis(self.settings.max_ttl.unwrap_or_default());
         let evicts = self.settings.allows_eviction;
-        let alone = self.settings.allows_lone_primary;
+        let rule = self.rule_for_replicas().await?;
         let has_replied = self.flags.has_replied.load(Relaxed);
         let lacks_info = self.flags.lacks_info.load(Relaxed);
         let info = if lacks_info { "-" } else { "" };
-        let mut text = format!("{task}\n{max_ttl}\n{evicts}\n{has_replied}\n{info}\n{alone}\n");
+        let mut text = format!("{task}\n{max_ttl}\n{evicts}\n{has_replied}\n{info}\n{rule}\n");
         for request in requests {
             words::arguments(&mut text, request);
         }
@@ -103,16 +115,35 @@ impl Server {
             arguments[4] = &memory;
             LOCK.run(&*self.connection, &keys[..1], &arguments).await?;
             if !self.flags.lacks_info.swap(true, Relaxed) {
-                let task = Task::start("redis_locks", self.connection.address());
-                task.incident(self.clock.now(), "no_info", NO_INFO);
+                self.report("no_info", NO_INFO);
             }
             reply = LOCK.run(&*self.connection, &keys, &arguments).await;
         }
         let reply = reply?;
         let (id, answers) = reply.split_once('\0').unwrap_or((&reply, ""));
-        self.roster.record(self.position, id);
+        if id.ends_with('?') {
+            self.report("replica_left", REPLICA_LEFT);
+        }
+        self.roster.record(self.position, id.trim_end_matches('?'));
         self.flags.has_replied.store(true, Relaxed);
         Ok(answers.to_owned())
+    }
+
+    /// Returns the argument for `check_replicas` in `server.lua`.
+    async fn rule_for_replicas(&self) -> Reply<&'static str> {
+        Ok(match (self.settings.lone_primary(), self.has_voters) {
+            (LonePrimary::Allowed, _) => "waived",
+            (_, true) if self.connection.has_majority().await => "named",
+            (LonePrimary::RefusedAfterSilence, true) => "unnamed",
+            (LonePrimary::RefusedAfterSilence, false) => "listed",
+            (LonePrimary::Refused, true) => return Err(CommandError::NotSent(NO_MAJORITY.into())),
+            (LonePrimary::Refused, false) => "strict",
+        })
+    }
+
+    fn report(&self, kind: &'static str, cause: &str) {
+        let task = Task::start("redis_locks", self.connection.address());
+        task.incident(self.clock.now(), kind, cause);
     }
 
     /// Reads the answer to one request.
@@ -135,7 +166,9 @@ impl Server {
     async fn subscribe(&self, client: ClientId, task: &Task) -> Option<Messages> {
         let channel = format!("{}server:{client}", self.settings.prefix);
         let mut is_retry = self.flags.is_subscribed.swap(false, Relaxed);
-        if is_retry {
+        // It is routine that servers, proxies and this client close idle connections.
+        let is_waking = self.clock.now() < *guard(&self.flags.waking_until);
+        if is_retry && !is_waking && !self.flags.client_rests.load(Relaxed) {
             task.failed(self.clock.now(), "the connection was lost");
         }
         loop {
@@ -235,5 +268,11 @@ impl LockServer for Server {
         .flatten()
         .filter_map(|payload| core::future::ready(String::from_utf8_lossy(&payload).parse().ok()))
         .boxed()
+    }
+
+    fn set_resting(&self, client_rests: bool) {
+        self.flags.client_rests.store(client_rests, Relaxed);
+        *guard(&self.flags.waking_until) = self.clock.now() + RESUBSCRIBE;
+        self.connection.set_resting(client_rests);
     }
 }

@@ -11,7 +11,15 @@ pub struct LockSettings {
     pub(super) prefix: String,
     pub(super) max_ttl: Option<Duration>,
     pub(super) allows_eviction: bool,
-    pub(super) allows_lone_primary: bool,
+    lone_primary: LonePrimary,
+}
+
+/// The treatment of a primary that lacks its replicas or its Sentinels.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum LonePrimary {
+    Allowed,
+    RefusedAfterSilence,
+    Refused,
 }
 
 impl LockSettings {
@@ -42,11 +50,27 @@ impl LockSettings {
         self
     }
 
-    /// Accepts a primary without [a majority](crate#servers) of its Sentinels or replicas. If it is
-    /// cut off and a replica is promoted, the lock can have two holders.
+    /// Accepts a primary whose replicas have [fallen silent](crate#failovers). If it is cut off and
+    /// a replica is promoted, the lock can have two holders.
     pub const fn allow_lone_primary(mut self) -> Self {
-        self.allows_lone_primary = true;
+        self.lone_primary = LonePrimary::Allowed;
         self
+    }
+
+    /// Refuses a primary without [a majority](crate#failovers) of its Sentinels or replicas, however
+    /// they have left. A replica that is promoted by hand then gives no lock two holders, but a
+    /// restart of the only replica ends all locks. This replaces `allow_lone_primary`.
+    pub const fn refuse_lone_primary(mut self) -> Self {
+        self.lone_primary = LonePrimary::Refused;
+        self
+    }
+
+    /// Without a quarantine, a successor grants at once, and a refusal would protect nothing.
+    pub(super) const fn lone_primary(&self) -> LonePrimary {
+        match self.max_ttl {
+            Some(_) => self.lone_primary,
+            None => LonePrimary::Allowed,
+        }
     }
 
     pub(super) fn check(&self) -> Result<(), InvalidSetting> {
@@ -67,7 +91,7 @@ impl Default for LockSettings {
             prefix: crate::prefix::DEFAULT.to_owned(),
             max_ttl: Some(Duration::from_secs(30)),
             allows_eviction: false,
-            allows_lone_primary: false,
+            lone_primary: LonePrimary::RefusedAfterSilence,
         }
     }
 }

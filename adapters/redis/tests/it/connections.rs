@@ -5,13 +5,16 @@ use std::time::{Duration, Instant};
 
 use futures::{FutureExt as _, StreamExt as _};
 use rustix::process::Signal;
+use synod_limit::Quota;
+use synod_limit::distributed::Outage;
 use synod_lock::Locks;
 use synod_redis::driver::Reconnecting;
-use synod_redis::{CommandError, Connection as _, RedisLocks};
+use synod_redis::{CommandError, Connection as _, RedisLimits, RedisLocks};
 use synod_testkit::trials::block_on;
 
-use crate::process::Redis;
-use crate::support::{assert_says, existing, until};
+use crate::limits::limiter;
+use crate::process::{Redis, Service};
+use crate::support::{assert_says, end_quarantine, existing, open, until};
 
 fn connect(url: &str) -> Reconnecting {
     Reconnecting::from_url(url).unwrap()
@@ -94,6 +97,54 @@ pub(crate) async fn a_silent_link_or_subscription_ends() {
     let mut messages = listener.subscribe("news").await.unwrap().unwrap();
     redis.signal(Signal::STOP);
     assert_eq!(messages.next().await, None);
+}
+
+pub(crate) async fn only_a_client_that_holds_or_waits_sends_probes() {
+    let service = Service::start().await;
+    let url = service.url();
+    end_quarantine(&url).await;
+    let direct = service.primary.url().replace("//", "//:secret@");
+    let own = existing(redis::Client::open(direct).unwrap()).await;
+    let clients = [
+        open(RedisLocks::new(connect(&url))),
+        open(RedisLocks::new(own)),
+    ];
+    let limits = RedisLimits::from_url(&url).unwrap();
+    let limiter = limiter(limits, Quota::per_second(9), Outage::Refuse);
+    limiter.check("ada").await.unwrap();
+    // Returns the lines of this test's clients, without the connection that asks.
+    let connections = |redis: &Redis| {
+        let list: String = redis.query("CLIENT LIST");
+        let others = ["name=sentinel", "flags=S", "cmd=client|list"];
+        let own = list
+            .lines()
+            .filter(|line| !others.iter().any(|it| line.contains(it)));
+        Vec::from_iter(own.map(str::to_owned))
+    };
+
+    let ttl = Duration::from_secs(30);
+    let first = clients[0].acquire("a", ttl).await.unwrap();
+    let second = clients[1].acquire("b", ttl).await.unwrap();
+    let is_probed = |line: &&String| line.contains("sub=1") && line.contains("cmd=ping");
+    until(async || {
+        connections(&service.primary)
+            .iter()
+            .filter(is_probed)
+            .count()
+            == 2
+    })
+    .await;
+
+    drop((first, second));
+    let is_busy = |line: &String| {
+        ["idle=0 ", "idle=1 ", "idle=2 "]
+            .iter()
+            .any(|it| line.contains(it))
+    };
+    for redis in [&service.primary, &service.sentinel] {
+        until(async || !connections(redis).iter().any(is_busy)).await;
+        assert_ne!(connections(redis).len(), 0);
+    }
 }
 
 pub(crate) async fn a_wrong_password_or_a_replica_costs_few_connections() {

@@ -17,7 +17,7 @@ use tokio::time::timeout;
 use crate::limits::limiter;
 use crate::managed::quarantine;
 use crate::process::{Redis, Service};
-use crate::support::{Direct, LONG, acquire, backend, end_quarantine, open, owner, until};
+use crate::support::{Direct, LONG, acquire, backend, end_quarantine, open, owner, strict, until};
 
 /// Starts a Sentinel that always names `server`. Without its password, it finds no other Sentinel.
 async fn stale_sentinel(server: &Redis) -> Redis {
@@ -104,10 +104,10 @@ pub(crate) async fn holders_waiters_and_limiters_follow_a_sentinel() {
     let stale = stale_sentinel(&service.primary).await;
     let sound = &service.sentinel;
     let url = service.url_with(&[&stale, &hung, sound, sound]);
-    // Without a majority only limiters work. Votes for a replica do not count.
+    // Locks obey a majority. For limiters, votes for a replica do not count.
     let early = stale_sentinel(&service.replica).await;
     let minority = service.url_with(&[&early, &early]);
-    Direct::new(&minority).refuses("a majority").await;
+    Direct::new(&minority).refuses("is a replica").await;
     let limits = RedisLimits::from_url(&minority).unwrap();
     let limiter = limiter(limits, Quota::per_second(1), Outage::Refuse);
     limiter.check("kim").await.unwrap();
@@ -126,13 +126,60 @@ pub(crate) async fn holders_waiters_and_limiters_follow_a_sentinel() {
     users.finish(&url).await;
 }
 
+pub(crate) async fn restarts_of_replicas_and_sentinels_end_no_lock() {
+    let mut service = Service::start().await;
+    let mut others = join_all([(); 2].map(|()| stale_sentinel(&service.primary))).await;
+    let url = service.url_with(&[&others[0], &others[1]]);
+    let users = Users::start(&url).await;
+    let other_lock = async || {
+        // This call checks the server at once.
+        end_quarantine(&url).await;
+        let held = users.holder.acquire("other", LONG).await.unwrap();
+        held.release().await.unwrap();
+        users.limiter.check("kim").await.unwrap();
+    };
+
+    others.iter().for_each(|it| it.signal(Signal::KILL));
+    strict(&url).refuses("a majority").await;
+    other_lock().await;
+    service.replica.signal(Signal::KILL);
+    service.primary.shows("connected_slaves:0").await;
+    other_lock().await;
+
+    service.replica.restart().await;
+    for sentinel in others.iter_mut().chain([&mut service.sentinel]) {
+        sentinel.restart().await;
+        other_lock().await;
+    }
+    assert!(users.held.remaining().is_ok() && !users.waiter.is_finished());
+}
+
+/// The replica and the Sentinels may be beyond a partition that has begun during the rest.
+pub(crate) async fn without_its_sentinels_a_rested_primary_needs_its_replicas() {
+    let mut service = Service::start().await;
+    let stale = stale_sentinel(&service.primary).await;
+    let url = service.url_with(&[&stale, &service.sentinel]);
+    end_quarantine(&url).await;
+    service.sentinel.signal(Signal::KILL);
+    service.replica.signal(Signal::KILL);
+    service.primary.shows("connected_slaves:0").await;
+    service.primary.run("HSET synod:server checked 0");
+
+    let server = Direct::new(&url);
+    server.refuses("hears 0 of its 1 replicas").await;
+    service.sentinel.restart().await;
+    until(async || server.take(owner(1, 0)).await.is_ok()).await;
+}
+
 pub(crate) async fn clients_leave_an_old_primary_that_accepts_writes() {
     let service = Service::start().await;
     end_quarantine(&service.url()).await;
     let stale = stale_sentinel(&service.primary).await;
     service.replica.run("ACL SETUSER default -role");
     let server = Direct::new(&service.url_with(&[&stale, &service.sentinel]));
-    let behind = Direct::new(&service.url_with(&[&stale, &stale]));
+    let behind = strict(&service.url_with(&[&stale, &stale]));
+    let rested = Direct::new(&service.url());
+    rested.ask(owner(1, 0), Operation::Inspect).await;
     let token = server.grant(owner(1, 0)).await;
     service.sentinel.run("CLIENT KILL TYPE normal");
     // The Sentinel can neither demote it nor disconnect its clients.
@@ -145,8 +192,11 @@ pub(crate) async fn clients_leave_an_old_primary_that_accepts_writes() {
     // A primary needs no replica while a majority names it, but their answers expire.
     service.primary.shows("connected_slaves:0").await;
     behind.renew(token, LONG).await;
-    std::thread::sleep(Duration::from_secs(3));
+    stale.signal(Signal::STOP);
+    tokio::time::sleep(Duration::from_secs(3)).await;
     behind.refuses("a majority").await;
+    // After a rest, the first request asks the Sentinels.
+    rested.refuses("in quarantine").await;
 }
 
 pub(crate) async fn a_failover_ends_the_wait_for_a_stopped_primary() {
@@ -202,10 +252,12 @@ pub(crate) async fn holders_waiters_and_limiters_follow_a_cluster() {
     let users = Users::start(&url).await;
 
     // While the slot of a client migrates, the source sends its new keys to the target.
-    let client = (0..).map(|number| format!("new{number}")).find(|client| {
-        source.query::<u16>(&format!("CLUSTER KEYSLOT api:{client}")) / 8192 == slot / 8192
-    });
-    let client = client.unwrap();
+    let client_in = |half| {
+        let mut clients = (0..).map(|number| format!("new{number}"));
+        let slot = |client: &String| source.query::<u16>(&format!("CLUSTER KEYSLOT api:{client}"));
+        clients.find(|client| slot(client) / 8192 == half).unwrap()
+    };
+    let client = client_in(slot / 8192);
     for slot in [source.query(&format!("CLUSTER KEYSLOT api:{client}")), slot] {
         other.run(&format!("CLUSTER SETSLOT {slot} IMPORTING {}", id(source)));
         source.run(&format!("CLUSTER SETSLOT {slot} MIGRATING {}", id(other)));
@@ -234,8 +286,16 @@ pub(crate) async fn holders_waiters_and_limiters_follow_a_cluster() {
     // Only the map of the slots shows this client another node.
     let lonely = Direct::new(&format!("redis+cluster://:secret@127.0.0.1:{}", other.port));
     lonely.ask(owner(1, 0), Operation::Inspect).await;
+    // This one has a plain URL, and is never redirected.
+    let plain = RedisLimits::from_url(&other.url().replace("//", "//:secret@"));
+    let plain = limiter(plain.unwrap(), Quota::per_second(1_000), Outage::Refuse);
+    let client = client_in(1 - slot / 8192);
+    for _ in 0..2 {
+        plain.check(&client).await.unwrap();
+    }
     other.signal(Signal::KILL);
     replica.run("CLUSTER FAILOVER TAKEOVER");
     quarantine(&lonely).await;
+    until(async || plain.check(&client).await.is_ok()).await;
     users.finish(&url).await;
 }

@@ -9,11 +9,13 @@ use rustix::process::Signal;
 use synod_lock::protocol::Operation;
 use synod_lock::{BestEffort, Error, Held, HighWater, Locks, ServerError, TokioClock};
 use synod_redis::LockSettings;
+use synod_testkit::capture::Capture;
 
 use crate::managed::quarantine;
 use crate::process::Redis;
 use crate::support::{
-    Direct, LONG, assert_says, backend, deploy, end_quarantine, open, owner, request, until, urls,
+    Direct, LONG, assert_says, backend, deploy, end_quarantine, open, owner, request, strict,
+    until, urls,
 };
 
 const TTL: Duration = Duration::from_secs(1);
@@ -168,7 +170,7 @@ pub(crate) async fn a_cut_off_primary_stops_within_the_quarantine_of_its_success
     drop(ghost);
     primary.shows("connected_slaves:1").await;
 
-    // The primary also misses a replica that has closed its connection.
+    // The primary stays stopped when the connection of the silent replica ends.
     replica.signal(Signal::CONT);
     replica.run("REPLICAOF NO ONE");
     assert_eq!(quarantine(&server).await, LONG.as_millis() + 3_000);
@@ -182,6 +184,45 @@ pub(crate) async fn a_cut_off_primary_stops_within_the_quarantine_of_its_success
     Direct::of(lone.unwrap()).renew(token, LONG).await;
     primary.run("HDEL synod:server replicas");
     end_quarantine(&primary.url()).await;
+}
+
+pub(crate) async fn a_replica_that_leaves_is_reported_and_only_the_strict_miss_it() {
+    let capture = Capture::start();
+    let [primary, replica] = deploy().await;
+    primary.run("CONFIG SET repl-diskless-sync-delay 0");
+    let url = primary.url();
+    let attach = async || {
+        replica.run(&format!("REPLICAOF 127.0.0.1 {}", primary.port));
+        primary.shows("state=online").await;
+        // Unlike a request for a lock, this call always checks the server.
+        end_quarantine(&url).await;
+    };
+    attach().await;
+    let server = Direct::new(&url);
+    let token = server.grant(owner(1, 0)).await;
+    let is_refused = async |by: &Direct| by.take(owner(2, 0)).await.is_err();
+
+    replica.run("REPLICAOF NO ONE");
+    until(async || !is_refused(&server).await && capture.count("kind=\"replica_left\"") > 0).await;
+    end_quarantine(&url).await;
+    server.renew(token, LONG).await;
+    assert_eq!(capture.count("kind=\"replica_left\""), 1);
+
+    // A silent replica stops the primary, also beyond the time-out of its connection.
+    attach().await;
+    replica.signal(Signal::STOP);
+    until(async || is_refused(&server).await).await;
+    primary.run("CONFIG SET repl-timeout 1");
+    primary.shows("connected_slaves:0").await;
+    server.refuses("hears 0 of its 1 replicas").await;
+    primary.run("CONFIG SET repl-timeout 60");
+    replica.signal(Signal::CONT);
+    until(async || !is_refused(&server).await).await;
+
+    let strict = strict(&url);
+    replica.run("REPLICAOF NO ONE");
+    until(async || is_refused(&strict).await).await;
+    strict.refuses("hears 0 of its 1 replicas").await;
 }
 
 pub(crate) async fn a_primary_that_was_a_replica_in_between_is_in_quarantine() {

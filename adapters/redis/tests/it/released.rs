@@ -11,7 +11,7 @@ use synod_testkit::recorded;
 
 use crate::limits::{in_virtual_time, limiter};
 use crate::process::Redis;
-use crate::support::{Direct, LONG, end_quarantine, owner, release};
+use crate::support::{Direct, LONG, end_quarantine, owner, release, strict};
 
 const PERIOD: Duration = Duration::from_hours(100 * 24);
 
@@ -64,8 +64,10 @@ pub(crate) async fn a_primary_misses_the_replica_that_it_has_had() {
     let count = count.replace(&recorded, &present);
     redis.run_with("HSET synod:server replicas", count.as_bytes());
 
-    let server = Direct::new(&redis.url());
-    server.refuses("hears 0 of its 1 replicas").await;
+    strict(&redis.url())
+        .refuses("hears 0 of its 1 replicas")
+        .await;
+    end_quarantine(&redis.url()).await;
 }
 
 /// Returns a clock a minute after the recording, because usage ends with time.

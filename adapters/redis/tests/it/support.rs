@@ -49,6 +49,11 @@ pub(crate) fn backend(urls: &str, max_ttl: Duration) -> RedLock {
     all.with(LockSettings::default().max_ttl(max_ttl)).unwrap()
 }
 
+pub(crate) fn strict(url: &str) -> Direct {
+    let settings = LockSettings::default().max_ttl(LONG).refuse_lone_primary();
+    Direct::of(backend(url, LONG).with(settings).unwrap())
+}
+
 pub(crate) async fn existing(client: redis::Client) -> impl Connection {
     let config = redis::AsyncConnectionConfig::new().set_response_timeout(None);
     let config = config.set_connection_timeout(None);
