@@ -1,33 +1,28 @@
 //! Connections that open on demand, on the runtime that uses them.
 
-use alloc::collections::BTreeMap;
-use alloc::sync::{Arc, Weak};
+mod link;
+
+use alloc::sync::Arc;
 use core::fmt;
-use core::future::poll_fn;
-use core::hash::BuildHasher as _;
-use core::pin::pin;
+use core::sync::atomic::Ordering::Relaxed;
 use core::time::Duration;
-use std::hash::RandomState;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 
 use async_trait::async_trait;
 use futures::channel::{mpsc, oneshot};
-use futures::future::{self, Either, FutureExt as _, Shared};
 use futures::stream::{BoxStream, StreamExt as _};
 use synod_monitor::Task;
-use synod_time::connection::{PATIENCE, PROBE_INTERVAL, Password};
-use synod_time::{Clock as _, TokioClock, timeout};
+use synod_time::connection::Password;
+use synod_time::{TokioClock, timeout};
 use tokio::runtime::{self, Handle};
-use tokio::task::JoinHandle;
-use tokio::time::{Instant, sleep};
-use tokio_postgres::SimpleQueryMessage::Row;
-use tokio_postgres::error::SqlState;
+use tokio::time::Instant;
 use tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
-use tokio_postgres::{AsyncMessage, Client, Config, Connection, Error, Socket};
+use tokio_postgres::{Config, Socket};
 
 use crate::error::{READ_ONLY, SqlError};
 use crate::primary::Primary;
-use crate::sql::{Database, Param, Rows, quote_identifier};
+use crate::sql::{Database, Param, Rows};
+use link::{IS_READ_ONLY, Link, PROBE, Settings, State, is_on, lock};
 
 /// The most notifications that wait on one channel. Later ones are dropped.
 const MAX_NOTIFICATIONS: usize = 65_536;
@@ -36,20 +31,15 @@ const MAX_NOTIFICATIONS: usize = 65_536;
 const MAX_SHARED: usize = 8;
 
 /// A connection that was idle for this long is tested before its next statement, which cannot be
-/// repeated. The probes of the clock are not enough, because the process may have been suspended.
+/// repeated. Meanwhile it may have been lost, or its server demoted.
 const MAX_IDLE: Duration = Duration::from_secs(3);
 
-/// The limit for that test. It leaves half of a lock's request time-out for a new connection.
-const PROBE: Duration = Duration::from_secs(1);
-
-/// The sender of each channel, and its task, which ends with the stream of the payloads.
-type Listeners = BTreeMap<String, (mpsc::Sender<String>, Weak<Task>)>;
-type Connected = Result<Arc<Client>, SqlError>;
 /// The place of one connection. Each statement has a reference.
 type Slot = Arc<Mutex<State>>;
 
 /// Connections to the primary. One opens with the first statement and again after a failure, also
-/// after a silent one. Clones on one runtime share a [pool](Self::pool).
+/// after a silent one. It is probed every second while it has statements or listens, and is silent
+/// otherwise. Clones on one runtime share a [pool](Self::pool).
 ///
 /// Statements run at `READ COMMITTED`, so they cause no serialization failures in the application.
 /// Behind a pooler that does not pass startup options on, the default of the database applies.
@@ -65,31 +55,6 @@ pub struct Connector<T> {
     connections: Option<usize>,
 }
 
-#[derive(Clone)]
-struct Settings<T> {
-    primary: Primary<T>,
-    listens: bool,
-    clock: TokioClock,
-}
-
-#[derive(Default)]
-struct State {
-    link: Option<Link>,
-    listeners: Listeners,
-}
-
-/// A connection, or an attempt to open one. Dropping it fails its statements.
-struct Link {
-    client: Shared<oneshot::Receiver<Connected>>,
-    task: JoinHandle<()>,
-    /// The comment before each statement. Unlike a process id, it finds the session behind a pooler.
-    tag: String,
-    /// The time of the first statement since the last answer.
-    silent_since: Option<Instant>,
-    /// The time of the last answer, or of the opening.
-    answered: Instant,
-}
-
 impl<T> Connector<T> {
     /// Creates a connector. `tls` is `NoTls` or any TLS connector for tokio-postgres. Of several hosts, the first that accepts
     /// writes is used. A host that does not answer delays the next by 250 ms.
@@ -98,6 +63,7 @@ impl<T> Connector<T> {
             settings: Settings {
                 primary: Primary::new(config, tls, "synod"),
                 listens: true,
+                rests: Arc::default(),
                 clock: TokioClock::new(),
             },
             own: Arc::default(),
@@ -195,8 +161,12 @@ impl<T> Connector<T> {
         if let Some(Ok(Ok(client))) = idle.peek()
             && Arc::strong_count(client) == 2
         {
-            let probe = timeout(&self.settings.clock, PROBE, client.check_connection());
-            if !matches!(probe.await, Ok(Ok(()))) {
+            let probe = timeout(
+                &self.settings.clock,
+                PROBE,
+                client.simple_query(IS_READ_ONLY),
+            );
+            if !matches!(probe.await, Ok(Ok(answers)) if !is_on(&answers)) {
                 lock(state).link.take_if(|link| is_idle(link));
             }
         }
@@ -224,6 +194,7 @@ where
             }
             let link = link.get_or_insert_with(|| self.settings.open(listeners.clone()));
             link.silent_since.get_or_insert_with(Instant::now);
+            link.is_used.store(true, Relaxed);
             (link.task.id(), link.client.clone(), link.tag.clone() + sql)
         };
         let result = match client.await {
@@ -275,193 +246,19 @@ where
     fn private(&self) -> Option<Box<dyn Database>> {
         Some(Box::new(self.clone().pool(1)))
     }
-}
 
-impl<T> Settings<T>
-where
-    T: MakeTlsConnect<Socket, Stream: Send, TlsConnect: TlsConnect<Socket, Future: Send> + Send>,
-    T: Clone + Send + Sync + 'static,
-{
-    fn open(&self, listeners: Listeners) -> Link {
-        let (ready, client) = oneshot::channel();
-        let tag = format!("/* {:016x} */ ", RandomState::new().hash_one(()));
-        Link {
-            client: client.shared(),
-            task: tokio::spawn(self.clone().run(listeners, ready, tag.clone())),
-            tag,
-            silent_since: None,
-            answered: Instant::now(),
-        }
-    }
-
-    /// Replaces the failed connections of a listener, which may send no statement for a long time.
-    async fn reopen(self, slot: Weak<Mutex<State>>) {
-        // The stream may be read outside of tokio.
-        while Handle::try_current().is_ok() {
-            sleep(PROBE_INTERVAL).await;
-            let Some(slot) = slot.upgrade() else { return };
-            let State { link, listeners } = &mut *lock(&slot);
-            if link.take_if(|link| link.task.is_finished()).is_some() {
-                *link = Some(self.open(listeners.clone()));
-            }
-        }
-        future::pending().await
-    }
-
-    /// Opens a connection at `READ COMMITTED`, by a startup option. Behind a pooler, `SET` would
-    /// lower the isolation of other clients. Poolers may refuse the option, so it is sent only
-    /// where the default differs.
-    async fn connect(
-        &self,
-        host: Config,
-    ) -> Result<(Client, Connection<Socket, T::Stream>), Error> {
-        let tls = &self.primary.tls;
-        let (client, mut connection) = host.connect(tls.clone()).await?;
-        let check = "SELECT WHERE current_setting('transaction_isolation') <> 'read committed'";
-        let check = future::select(Box::pin(client.query_typed(check, &[])), &mut connection);
-        // If the check fails, so does the caller's statement.
-        if !matches!(check.await, Either::Left((Ok(rows), _)) if !rows.is_empty()) {
-            return Ok((client, connection));
-        }
-        let mut config = host.clone();
-        // The later option overrides one in the URL.
-        let options = host.get_options().unwrap_or_default().to_owned();
-        config.options(options + r" -c default_transaction_isolation=read\ committed");
-        // The role may be allowed only one connection, whose end the server notices a little later.
-        drop((client, connection));
-        let mut result = config.connect(tls.clone()).await;
-        if result.as_ref().err().and_then(Error::code) == Some(&SqlState::TOO_MANY_CONNECTIONS) {
-            sleep(PROBE / 2).await;
-            result = config.connect(tls.clone()).await;
-        }
-        // Poolers refuse with various codes. A full or restarting server answers with 53 or 57.
-        let is_refusal = |code: &SqlState| !code.code().starts_with('5');
-        match result {
-            Err(error) if error.code().is_some_and(is_refusal) => host.connect(tls.clone()).await,
-            result => result,
-        }
-    }
-
-    async fn run(self, mut listeners: Listeners, ready: oneshot::Sender<Connected>, tag: String) {
-        let tasks = Vec::from_iter(listeners.values().map(|(_, task)| task.clone()));
-        let report = |result: Result<(), SqlError>| {
-            for task in tasks.iter().filter_map(Weak::upgrade) {
-                task.attempted(self.clock.now(), &result);
-            }
-        };
-        let (client, mut connection) = match self.primary.reach(|host| self.connect(host)).await {
-            Ok((client, connection)) => (Arc::new(client), connection),
-            Err(error) => {
-                drop(ready.send(Err(self.primary.judge(error.clone()))));
-                return report(Err(error));
-            }
-        };
-        let listen = String::from_iter(
-            listeners
-                .keys()
-                .map(|channel| format!("LISTEN {};", quote_identifier(channel))),
-        );
-        // Subscribe before the first statement, which may cause a notification.
-        let subscribe = async {
-            // After a failure, the listeners still poll.
-            let subscribed = client.batch_execute(&listen).await;
-            drop(ready.send(Ok(Arc::clone(&client))));
-            report(subscribed.map_err(SqlError::from));
-            future::pending::<()>().await;
-        };
-        let watch = async {
-            let cause = self.until_lost(&client, &tag).await;
-            report(Err(SqlError::Unknown(cause.into())));
-        };
-        let deliver = async {
-            while let Some(message) = poll_fn(|cx| connection.poll_message(cx)).await {
-                match message {
-                    Ok(AsyncMessage::Notification(notification)) => {
-                        if let Some((sender, _)) = listeners.get_mut(notification.channel()) {
-                            let _may_be_full = sender.try_send(notification.payload().into());
-                        }
-                    }
-                    Ok(_) => {}
-                    Err(error) => return report(Err(error.into())),
-                }
-            }
-        };
-        future::select(future::select(pin!(subscribe), pin!(deliver)), pin!(watch)).await;
-    }
-
-    /// Probes a connection until it is lost. A probe also waits for a slow statement, such as a
-    /// migration, so the server is asked which of the two it is.
-    async fn until_lost(&self, client: &Client, tag: &str) -> &'static str {
-        // A client that only reads or listens would not notice a switchover.
-        let role = format!("{tag}SHOW transaction_read_only");
-        let is_on = |answer| matches!(answer, Row(row) if row.get(0) == Some("on"));
-        loop {
-            sleep(PROBE_INTERVAL).await;
-            let sent = Instant::now();
-            let mut probe = pin!(future::maybe_done(client.simple_query(&role)));
-            while timeout(&self.clock, PATIENCE, &mut probe).await.is_err() {
-                let inquiry = pin!(self.primary.reach(|host| self.is_working(host, tag)));
-                let is_lost = match future::select(&mut probe, inquiry).await {
-                    Either::Left(_) => break,
-                    Either::Right((Ok(is_working), _)) => !is_working,
-                    // A full server refuses the question, and may well be working.
-                    Either::Right((Err(SqlError::Server { .. }), _)) => false,
-                    Either::Right((Err(_), _)) => sent.elapsed() > self.primary.timeout,
-                };
-                if is_lost {
-                    return "the connection is silent";
-                }
-            }
-
-            let answers = probe.take_output().and_then(Result::ok);
-            if answers.into_iter().flatten().any(is_on) {
-                return "the server no longer allows writes";
-            }
-        }
-    }
-
-    /// Returns whether a host runs a statement with this tag, or has just answered one. Without
-    /// `track_activities` it cannot tell, and any statement may be running.
-    async fn is_working(&self, host: Config, tag: &str) -> Result<bool, Error> {
-        let (client, connection) = host.connect(self.primary.tls.clone()).await?;
-        // An answer may still be on its way. A slow network needs a long time-out anyway.
-        let transit = (self.primary.timeout / 5).max(PROBE).as_secs();
-        // Another role than that of the login may not see the session.
-        let sql = format!(
-            "SET LOCAL ROLE NONE; SELECT FROM pg_stat_activity WHERE state = 'disabled'
-            OR starts_with(query, '{tag}') AND (state = 'active' OR extract(epoch FROM now() - state_change) < {transit})"
-        );
-        let question = async move { client.simple_query(&sql).await };
-        let answers = future::join(question, connection).await.0?;
-        Ok(answers.iter().any(|answer| matches!(answer, Row(_))))
-    }
-
-    /// A session that waits for a table does not notice a closed socket, so replaced ones would use up `max_connections`.
-    fn cancel(&self, mut link: Link) {
-        let Some(Ok(Ok(client))) = link.client.peek() else {
-            return;
-        };
-        let (token, tls) = (client.cancel_token(), self.primary.tls.clone());
-        let limit = self.primary.timeout;
-        link.task.abort();
-        tokio::spawn(async move {
-            // Close first: a commit whose wait for a synchronous standby is cancelled reports success.
-            let _aborted = (&mut link.task).await;
-            timeout(&TokioClock::new(), limit, token.cancel_query(tls)).await
-        });
-    }
-}
-
-impl Drop for Link {
-    fn drop(&mut self) {
-        self.task.abort();
+    fn set_resting(&self, listener_rests: bool) {
+        self.settings.rests.store(listener_rests, Relaxed);
     }
 }
 
 impl<T: Clone> Clone for Connector<T> {
     fn clone(&self) -> Self {
         Self {
-            settings: self.settings.clone(),
+            settings: Settings {
+                rests: Arc::default(),
+                ..self.settings.clone()
+            },
             own: Arc::default(),
             shared: Arc::clone(&self.shared),
             connections: self.connections,
@@ -475,8 +272,4 @@ impl<T> fmt::Debug for Connector<T> {
             .field(&self.settings.primary.to_string())
             .finish()
     }
-}
-
-fn lock<T>(state: &Mutex<T>) -> MutexGuard<'_, T> {
-    state.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -32,8 +32,8 @@ const BUSY: &[u8] = &[127];
 const NOT_DURABLE: &str = "a crash would repeat tokens, because PostgreSQL has fsync = off or the table is unlogged: \
     turn fsync on and run ALTER TABLE … SET LOGGED, or use `best_effort()` or `assume_durable()`";
 
-const AMBIGUOUS: &str = "several schemas have this table, and clients with different search_paths would hold the same lock: \
-    give `LockTables::new` the table with its schema";
+const AMBIGUOUS: &str = "the default search_path leads roles to different tables of this name, so two could hold the same lock: \
+    give `LockTables::new` the table with its schema, or set the search_path";
 
 /// A [`Store`] in a table, for [`synod_lock::open`] and ids, or from `XaLogTable`. Leases expire by the clock
 /// of the database.
@@ -145,12 +145,14 @@ impl<D: Database, S> PostgresLocks<D, S> {
         Vec::decode_all(row.into()).map_err(|error| SqlError::Unknown(error.to_string()))
     }
 
-    /// Refuses a name without a schema, unless it leads to the oldest table of that name. All
-    /// roles agree on that table, and a further one does not stop its clients.
+    /// Refuses a table that the default `search_path` has chosen, unless it is the oldest that the
+    /// path offers to any role. All roles agree on that table, and a further one does not stop its
+    /// clients. Any other path is somebody's decision.
     async fn check_table(&self) -> Result<(), StoreError> {
         let sql = format!(
-            "SELECT textsend(CASE oid WHEN {}::regclass::oid THEN '' ELSE relnamespace::regnamespace::text END)
-            FROM (SELECT $1::name) AS wanted (name), {NAMESAKES}",
+            r#"SELECT textsend(CASE oid WHEN {}::regclass::oid THEN '' ELSE relnamespace::regnamespace::text END)
+            FROM (SELECT $1::name WHERE replace(current_setting('search_path'), ' ', '') = '"$user",public') AS wanted (name),
+            {NAMESAKES}"#,
             dollar_quote(&self.tables.locks),
         );
         let name = &self.tables.name;
@@ -263,6 +265,10 @@ impl<D: Database, S: Strength> Store for PostgresLocks<D, S> {
 
     fn listen(&self, channel: &str) -> Option<BoxStream<'static, String>> {
         self.private().unwrap_or(&self.database).listen(channel)
+    }
+
+    fn set_resting(&self, client_rests: bool) {
+        self.private().inspect(|own| own.set_resting(client_rests));
     }
 
     async fn decide_locks(&self, requests: &[Bytes]) -> Vec<Option<Result<Bytes, StoreError>>> {

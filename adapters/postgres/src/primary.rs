@@ -17,6 +17,9 @@ use crate::error::{READ_ONLY, SqlError};
 /// writes would spread over them.
 const HEAD_START: Duration = Duration::from_millis(250);
 
+/// The default of [`Primary::timeout`].
+pub(crate) const LOGIN_TIMEOUT: Duration = Duration::from_secs(5);
+
 /// The hosts of which one is the primary, and the login.
 #[derive(Clone)]
 pub(crate) struct Primary<T> {
@@ -39,7 +42,7 @@ impl<T> Primary<T> {
             config,
             tls,
             password: None,
-            timeout: Duration::from_secs(5),
+            timeout: LOGIN_TIMEOUT,
         }
     }
 

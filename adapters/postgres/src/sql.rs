@@ -27,6 +27,11 @@ pub trait Database: Send + Sync + 'static {
     fn private(&self) -> Option<Box<dyn Database>> {
         None
     }
+
+    /// Tells a private connection whether its listener expects nothing, and so needs neither probes
+    /// nor a new connection.
+    #[doc(hidden)]
+    fn set_resting(&self, _listener_rests: bool) {}
 }
 
 /// A reference to a transaction that the application has begun and will end.
@@ -62,6 +67,10 @@ impl<D: Database + ?Sized> Database for Arc<D> {
 
     fn private(&self) -> Option<Box<dyn Database>> {
         (**self).private()
+    }
+
+    fn set_resting(&self, listener_rests: bool) {
+        (**self).set_resting(listener_rests);
     }
 }
 

@@ -1,5 +1,8 @@
 //! Pools and transactions of sqlx.
 
+use alloc::sync::Arc;
+use core::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
 use ::sqlx::pool::PoolConnection;
 use ::sqlx::postgres::PgListener;
 use ::sqlx::{Acquire as _, AssertSqlSafe, Connection as _, Error, PgConnection, PgPool, Postgres};
@@ -24,42 +27,36 @@ impl Database for PgPool {
     }
 
     fn private(&self) -> Option<Box<dyn Database>> {
-        Some(Box::new(Private(self.clone(), Mutex::default())))
+        Some(Box::new(Private {
+            pool: self.clone(),
+            idle: Mutex::default(),
+            listener_rests: Arc::default(),
+        }))
     }
 
     fn listen(&self, channel: &str) -> Option<BoxStream<'static, String>> {
-        tokio::runtime::Handle::try_current().ok()?;
-        let options = self.connect_options();
-        // After an unescaped `@` in a URL, the rest of the password may be a part of the host.
-        let host = options.get_host().rsplit('@').next().unwrap_or_default();
-        let subscription = Subscription {
-            pool: self.clone(),
-            channel: channel.into(),
-            listener: None,
-            task: Task::start("postgres_listen", format!("{host}:{}", options.get_port())),
-            clock: TokioClock::new(),
-        };
-        let payloads = stream::unfold(subscription, |mut subscription| async {
-            Some((subscription.next().await, subscription))
-        });
-        Some(payloads.boxed())
+        listen(self, channel, Arc::default())
     }
 }
 
-/// One connection outside of a pool, with the pool's settings. It is in the mutex only while it is
-/// sound, so a dropped or failed statement closes it.
-struct Private(PgPool, Mutex<Option<PgConnection>>);
+/// One connection outside of a pool, with the pool's settings.
+struct Private {
+    pool: PgPool,
+    /// The connection is here only while it is sound, so a dropped or failed statement closes it.
+    idle: Mutex<Option<PgConnection>>,
+    listener_rests: Arc<AtomicBool>,
+}
 
 #[async_trait]
 impl Database for Private {
     async fn fetch(&self, sql: &str, params: &[Param<'_>]) -> Result<Rows, SqlError> {
-        let mut idle = self.1.lock().await;
+        let mut idle = self.idle.lock().await;
         let mut kept = idle.take();
         // The server may have restarted, and a statement cannot be repeated.
         let is_sound = is_alive(kept.as_mut()).await;
         let mut connection = match kept.filter(|_| is_sound) {
             Some(connection) => connection,
-            None => acquire(&sibling(&self.0)).await?.detach(),
+            None => acquire(&sibling(&self.pool)).await?.detach(),
         };
         let rows = fetch(&mut connection, sql, params).await?;
         *idle = Some(connection);
@@ -67,7 +64,11 @@ impl Database for Private {
     }
 
     fn listen(&self, channel: &str) -> Option<BoxStream<'static, String>> {
-        self.0.listen(channel)
+        listen(&self.pool, channel, Arc::clone(&self.listener_rests))
+    }
+
+    fn set_resting(&self, listener_rests: bool) {
+        self.listener_rests.store(listener_rests, Relaxed);
     }
 }
 
@@ -142,11 +143,35 @@ async fn fetch(
     Ok(query.fetch_all(connection).await?)
 }
 
+fn listen(
+    pool: &PgPool,
+    channel: &str,
+    rests: Arc<AtomicBool>,
+) -> Option<BoxStream<'static, String>> {
+    tokio::runtime::Handle::try_current().ok()?;
+    let options = pool.connect_options();
+    // After an unescaped `@` in a URL, the rest of the password may be a part of the host.
+    let host = options.get_host().rsplit('@').next().unwrap_or_default();
+    let subscription = Subscription {
+        pool: pool.clone(),
+        channel: channel.into(),
+        listener: None,
+        rests,
+        task: Task::start("postgres_listen", format!("{host}:{}", options.get_port())),
+        clock: TokioClock::new(),
+    };
+    let payloads = stream::unfold(subscription, |mut subscription| async {
+        Some((subscription.next().await, subscription))
+    });
+    Some(payloads.boxed())
+}
+
 /// A subscription that renews itself. Its callers also poll, so it may miss notifications.
 struct Subscription {
     pool: PgPool,
     channel: String,
     listener: Option<PgListener>,
+    rests: Arc<AtomicBool>,
     task: Task,
     clock: TokioClock,
 }
@@ -160,17 +185,29 @@ impl Subscription {
                 self.listener = subscribed.ok();
                 if self.listener.is_none() {
                     tokio::time::sleep(PROBE_INTERVAL).await;
+                    self.await_use().await;
                 }
                 continue;
             };
             let cause = match timeout(&self.clock, PROBE_INTERVAL, listener.try_recv()).await {
                 Ok(Ok(Some(notification))) => return notification.payload().into(),
                 Ok(Err(error)) => error.to_string(),
+                Err(_) if self.rests.load(Relaxed) => continue,
                 Err(_) if is_alive(listener.acquire().await.ok()).await => continue,
                 Ok(Ok(None)) | Err(_) => "the connection was lost".into(),
             };
-            self.task.failed(self.clock.now(), cause);
             self.listener = None;
+            if !self.rests.load(Relaxed) {
+                self.task.failed(self.clock.now(), cause);
+            }
+            self.await_use().await;
+        }
+    }
+
+    /// A server that scales to zero closes idle connections, and a new one would wake it.
+    async fn await_use(&self) {
+        while self.rests.load(Relaxed) {
+            tokio::time::sleep(PROBE_INTERVAL).await;
         }
     }
 }

@@ -12,13 +12,12 @@ const FUNCTIONS: &str = concat!(
     include_str!("locks/batch.sql"),
 );
 
-/// The end of a query for the tables named `wanted.name`, with the oldest first. The restore of a
-/// dump draws new OIDs in the order of the schemas, so `install.sql` marks that table.
-pub(crate) const NAMESAKES: &str = "pg_class WHERE relname = wanted.name AND relkind = 'r' AND relpersistence <> 't'
-    ORDER BY (SELECT obj_description(oid, 'pg_trigger') FROM pg_trigger WHERE tgrelid = pg_class.oid AND tgname = 'synod_export'), oid";
+pub(crate) const NAMESAKES: &str = include_str!("locks/namesakes.sql");
 
 /// The tables of locks and of fences. Default: `synod_locks` and `synod_fences` on the `search_path`.
-/// Requests for locks fail if a name without a schema does not lead to the oldest table of that name.
+///
+/// The default `search_path` can lead roles to different tables of one name. On that path, only the
+/// oldest of these tables grants locks.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct LockTables {
     /// The name of the table of locks, without quotes.

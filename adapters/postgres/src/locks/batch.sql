@@ -38,9 +38,9 @@ BEGIN
             patience := replace(patience, '1s', '250ms');
             -- A crash may undo a request that is answered by Blocked (2) or Leases (7). A waiter
             -- then enters the queue again.
-            needs_flush := needs_flush OR substr(answers[next.position], 1, 1) NOT IN ('', '\x02', '\x07');
+            needs_flush := needs_flush OR substr(answers[next.position], 1, 1) NOT IN ('', E'\\x02', E'\\x07');
         EXCEPTION WHEN lock_not_available THEN
-            answers[next.position] := '\x7f';
+            answers[next.position] := E'\\x7f';
             patience := '1ms';
         END;
     END LOOP;

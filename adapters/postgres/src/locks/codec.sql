@@ -1,5 +1,6 @@
 -- The bytes of synod-lock's codec. Its integers are little-endian, and its times are nanoseconds.
 -- The modes are 1 (exclusive), 2 (shared), 3 (read lease), and 4 (permit) with its limit.
+-- A constant with E means the same under each value of standard_conforming_strings.
 
 -- Reversing the hex digits also swaps the halves of each byte, so those are swapped beforehand.
 CREATE OR REPLACE FUNCTION {table_bytes}(number bigint) RETURNS bytea LANGUAGE plpgsql STABLE AS $$
@@ -24,7 +25,7 @@ $$ SELECT substr(bytes, start, 4 + {table_number}(bytes, start, 2)::integer) $$;
 
 -- Returns the mode at the position `start`.
 CREATE OR REPLACE FUNCTION {table_mode}(bytes bytea, start integer) RETURNS bytea LANGUAGE sql STABLE AS
-$$ SELECT substr(bytes, start, CASE substr(bytes, start, 1) WHEN '\x04' THEN 5 ELSE 1 END) $$;
+$$ SELECT substr(bytes, start, CASE substr(bytes, start, 1) WHEN E'\\x04' THEN 5 ELSE 1 END) $$;
 
 -- Returns the items with their number in front.
 CREATE OR REPLACE FUNCTION {table_list}(count bigint, items bytea) RETURNS bytea LANGUAGE sql STABLE AS
@@ -49,11 +50,11 @@ $$;
 -- Returns an expired `Lease` with the floor as its version. It is exclusive (1) and lingering (3),
 -- and its other fields are zero.
 CREATE OR REPLACE FUNCTION {table_floor}(floor bigint) RETURNS bytea LANGUAGE sql STABLE AS
-$$ SELECT decode(repeat('00', 36) || '0103' || repeat('00', 24), 'hex') || {table_bytes}(floor) || '\x00' $$;
+$$ SELECT decode(repeat('00', 36) || '0103' || repeat('00', 24), 'hex') || {table_bytes}(floor) || E'\\x00' $$;
 
 -- Returns the record of a `LockState`, which begins with its format.
 CREATE OR REPLACE FUNCTION {table_record}(count bigint, leases bytea) RETURNS bytea LANGUAGE sql STABLE AS
-$$ SELECT '\x01' || {table_list}(count, leases) $$;
+$$ SELECT E'\\x01' || {table_list}(count, leases) $$;
 
 -- Returns the leases of such a record, or null for any other record, such as one of ids or XA.
 CREATE OR REPLACE FUNCTION {table_decode}(lock_name bytea, record bytea)

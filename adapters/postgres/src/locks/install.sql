@@ -74,7 +74,8 @@ IF NOT EXISTS (SELECT FROM pg_trigger WHERE tgrelid = {table}::regclass AND tgna
 END IF;
 
 IF {table}::regclass = (
-    SELECT oid FROM (SELECT relname FROM pg_class WHERE oid = {table}::regclass) AS wanted (name), {namesakes} LIMIT 1)
+    SELECT oid FROM (SELECT relname FROM pg_class WHERE oid = {table}::regclass) AS wanted (name),
+    {namesakes} LIMIT 1)
 THEN
     COMMENT ON TRIGGER synod_export ON {table} IS 'synod: the oldest table of this name';
 END IF;

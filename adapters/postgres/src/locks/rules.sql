@@ -24,7 +24,7 @@ BEGIN
         SELECT owner, mode FROM {table_leases}
         WHERE name = lock_name AND place >= floor AND state = 'waiting' ORDER BY place LIMIT 1
     ) AS waiter WHERE (
-        SELECT count(*) = 0 OR every(mode IN ('\x02', '\x03') AND waiter.mode IN ('\x02', '\x03'))
+        SELECT count(*) = 0 OR every(mode IN (E'\\x02', E'\\x03') AND waiter.mode IN (E'\\x02', E'\\x03'))
             OR count(*) < least(min({table_number}(mode, 2, 4)), {table_number}(waiter.mode, 2, 4))
         FROM {table_scan}(lock_name, floor, '{holding, lingering}'));
 END $$;
@@ -74,7 +74,7 @@ DECLARE
     other {table_leases};
     successor bytea;
     is_awaited boolean := false;
-    outcome bytea := '\x03'; -- Ended
+    outcome bytea := E'\\x03'; -- Ended
 BEGIN
     -- 1. Lock the row. A backward scan usually meets its latest version first, and the planner
     -- would drop that order for an equality.
@@ -104,7 +104,7 @@ BEGIN
     SELECT count(*) FILTER (WHERE expires > now), min(place) AS first, max(place) AS last,
         bool_or(expires <= now OR expires > now + length) AS needs_expiry,
         bool_or(state = 'waiting') AS has_waiters,
-        bool_or(state = 'removed' OR mode = '\x03') AS may_wake
+        bool_or(state = 'removed' OR mode = E'\\x03') AS may_wake
     INTO live FROM {table_scan}(lock_name, floor);
     floor := coalesce(live.first, now);
     IF live.needs_expiry THEN
@@ -125,14 +125,14 @@ BEGIN
     END IF;
     CASE
     WHEN operation = 'inspect' THEN
-        SELECT '\x07' || {table_list}(count(*), -- Leases
+        SELECT E'\\x07' || {table_list}(count(*), -- Leases
             string_agg({table_encode}(lease, greatest(now - since, 0), expires - now), '' ORDER BY place))
         INTO outcome FROM {table_scan}(lock_name, floor) AS lease;
     WHEN successor = caller THEN
         UPDATE {table_leases}
         SET state = 'holding', detail = {table_bytes}(nextval({table_tokens}::regclass)),
             since = now, expires = now + ttl, length = ttl, is_woken = false
-        WHERE owner = caller AND (name = lock_name) IS TRUE RETURNING '\x01' || detail INTO outcome; -- Granted
+        WHERE owner = caller AND (name = lock_name) IS TRUE RETURNING E'\\x01' || detail INTO outcome; -- Granted
     WHEN operation = 'acquire' AND coalesce(own.state, 'waiting') = 'waiting' THEN
         IF own.expires - now < waiter_ttl * 3 / 4 THEN
             UPDATE {table_leases} SET expires = now + waiter_ttl, length = waiter_length
@@ -151,7 +151,7 @@ BEGIN
         WITH ahead AS NOT MATERIALIZED (
             SELECT * FROM {table_leases} WHERE name = lock_name AND state = 'waiting' AND place >= floor
                 AND owner <> caller AND place < coalesce(own.place, 1::bigint << 62))
-        SELECT '\x02' -- Blocked
+        SELECT E'\\x02' -- Blocked
             || coalesce(other.label, (SELECT label FROM ahead ORDER BY place LIMIT 1), int4send(0))
             || {table_bytes}(coalesce((SELECT expires FROM ahead ORDER BY place DESC LIMIT 1),
                 other.expires, now + max_waiter_ttl) - now)
@@ -166,15 +166,15 @@ BEGIN
     WHEN operation = 'release' AND own.state IN ('holding', 'waiting') THEN
         DELETE FROM {table_leases} WHERE owner = caller AND (name = lock_name) IS TRUE;
     WHEN operation <> 'release' AND own.state = 'removed' THEN
-        outcome := '\x06' || own.detail; -- Broken
+        outcome := E'\\x06' || own.detail; -- Broken
     WHEN own.state = 'holding' AND own.is_woken THEN
-        outcome := '\x05'; -- Recalled
+        outcome := E'\\x05'; -- Recalled
     WHEN own.state = 'holding' AND (operation = 'acquire' OR own.detail = substr(encoded, 2, 8)) THEN
         UPDATE {table_leases} SET expires = now + ttl, length = ttl
         WHERE owner = caller AND (name = lock_name) IS TRUE;
-        outcome := '\x01' || own.detail; -- Granted
+        outcome := E'\\x01' || own.detail; -- Granted
     ELSE
-        outcome := '\x04'; -- NotHeld
+        outcome := E'\\x04'; -- NotHeld
     END CASE;
 
     -- 5. Hand the lock to a recent waiter, unless it asks for a read lease (mode 3). The client of
@@ -187,13 +187,13 @@ BEGIN
         SET state = 'holding', detail = {table_bytes}(nextval({table_tokens}::regclass)),
             since = now, expires = now + length, is_woken = false
         WHERE owner = successor AND (name = lock_name) IS TRUE
-            AND now - since <= max_handover_age AND length <> max_waiter_ttl AND mode <> '\x03'
+            AND now - since <= max_handover_age AND length <> max_waiter_ttl AND mode <> E'\\x03'
         RETURNING * INTO other;
         IF FOUND THEN
             PERFORM {table_notify}(successor,
                 CASE WHEN tells_token AND NOT other.is_imported THEN {table_number}(other.detail, 1, 8) END);
             -- An exclusive holder (mode 1) admits no further waiter.
-            successor := CASE WHEN other.mode <> '\x01' THEN {table_next}(lock_name, floor) END;
+            successor := CASE WHEN other.mode <> E'\\x01' THEN {table_next}(lock_name, floor) END;
         END IF;
     END IF;
 
@@ -201,7 +201,7 @@ BEGIN
     IF successor IS NOT NULL OR operation = 'break' OR live.may_wake THEN
         FOR other IN SELECT * FROM {table_scan}(lock_name, floor)
             WHERE NOT is_woken AND (owner = successor OR state = 'removed'
-                OR state = 'holding' AND mode = '\x03' AND successor IS NULL
+                OR state = 'holding' AND mode = E'\\x03' AND successor IS NULL
                     AND (is_awaited OR EXISTS (SELECT FROM {table_scan}(lock_name, floor, '{waiting}'))))
         LOOP
             UPDATE {table_leases} SET is_woken = true

@@ -55,13 +55,14 @@ impl Row {
     }
 }
 
-/// Returns the text form of an array, for a parameter.
+/// Returns the text form of an array, for a parameter. `None` is an empty element, since the word
+/// NULL depends on `array_nulls`.
 pub(crate) fn array<T: Display>(elements: impl Iterator<Item = Option<T>>) -> String {
     let quote = |element: T| {
         let escaped = element.to_string().replace('\\', r"\\");
         format!("\"{}\"", escaped.replace('"', "\\\""))
     };
-    let elements = elements.map(|element| element.map_or_else(|| "NULL".into(), quote));
+    let elements = elements.map(|element| element.map_or_else(|| r#""""#.into(), quote));
     format!("{{{}}}", Vec::from_iter(elements).join(","))
 }
 

@@ -125,7 +125,7 @@ impl Outbox {
 
         let template = format!(
             "INSERT INTO {{table}} (topic, key, headers, payload, id)
-            VALUES ($1, $2, $3, $4, CASE WHEN {{table_require}}('{FORMAT}') THEN $5::uuid END)"
+            VALUES ($1, $2, $3, $4, CASE WHEN {{table_require}}('{FORMAT}') THEN $5::text::uuid END)"
         );
         let sql = self.table.render(&template);
         let params = [

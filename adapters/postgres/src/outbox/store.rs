@@ -133,7 +133,8 @@ impl<D: Database> OutboxStore for PostgresOutbox<D> {
         let sql = self.select(
             "has_more, claimed, expiry, last_claimed",
             "{table_exchange}($1, $2, $3::bigint, $4::bigint, $5::interval,
-                $6::text[], $7::bigint[], $8::bigint[], $9::text[], $10::interval[], $11::bytea[])",
+                $6::text[], $7::bigint[], array_replace($8::text[], '', NULL)::bigint[],
+                array_replace($9::text[], '', NULL), $10::interval[], array_replace($11::text[], '', NULL)::bytea[])",
         );
         // A timestamp is sent as the microseconds since the year 2000.
         let read = |row: &mut Row| Some((row.flag()?, row.number()?, row.number()?, row.number()?));

@@ -159,7 +159,7 @@ impl Barrier {
         retention: Duration,
     ) -> Result<usize, SqlError> {
         // The limit stays fixed during all batches, or a long purge would reach the rows of open sagas.
-        let limit = "SELECT textsend(extract(epoch FROM statement_timestamp() - $1 * interval '1 us')::text)";
+        let limit = "SELECT textsend(extract(epoch FROM statement_timestamp() - $1 * interval '1 us')::numeric::text)";
         let limit = database.fetch(limit, &[micros(retention)]).await?.concat();
         let params = [Param::Text(&String::from_utf8_lossy(&limit))];
         let sql = format!(

@@ -17,7 +17,7 @@ use super::sessions::Sessions;
 use super::settings::AWAIT_STANDBYS;
 use super::url;
 use crate::connector::Connector;
-use crate::primary::Primary;
+use crate::primary::{LOGIN_TIMEOUT, Primary};
 
 /// A foreign identifier may be invalid in the client's encoding, so the server filters.
 const PREPARED: &str = "SELECT gid, greatest(extract(epoch FROM clock_timestamp() - prepared), 0) FROM pg_prepared_xacts
@@ -32,14 +32,15 @@ pub struct PostgresXa {
 impl PostgresXa {
     /// Creates a resource manager, which connects on demand on the current tokio runtime. `tls` is `NoTls` or any TLS connector
     /// for tokio-postgres. Of several hosts, the first that accepts writes is used. `connect_timeout` defaults to 5 s.
-    pub fn new<T>(config: Config, tls: T) -> Self
+    pub fn new<T>(mut config: Config, tls: T) -> Self
     where
         T: MakeTlsConnect<Socket, Stream: Send, TlsConnect: TlsConnect<Socket, Future: Send>>,
         T: MakeTlsConnect<Socket, TlsConnect: Send> + Clone + Send + Sync + 'static,
     {
-        let limit = config.get_connect_timeout().copied();
+        let limit = *config.get_connect_timeout().unwrap_or(&LOGIN_TIMEOUT);
+        config.connect_timeout(limit);
         let mut primary = Primary::new(config, tls, "synod-xa");
-        primary.timeout = limit.unwrap_or(primary.timeout);
+        primary.timeout = limit;
         let sessions = Arc::new(Sessions::new(primary));
         Self { sessions }
     }

@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::Mutex;
 
 use futures::FutureExt as _;
-use futures::future::ready;
+use futures::future::{ready, try_join_all};
 use rustix::process::{Pid, Signal, kill_process};
 use synod_commit::xa::ResourceManager as _;
+use synod_lock::Mode;
 use tokio::io::{AsyncWriteExt as _, copy, sink};
 use tokio::net::{TcpListener, TcpStream};
 
@@ -175,4 +176,41 @@ pub(crate) async fn lost_connections_are_replaced_and_slow_ones_are_not(server: 
     idle.fetch(demote, &[]).await.unwrap();
     let read_only = "SELECT ''::bytea WHERE current_setting('transaction_read_only')::bool";
     until(async || idle.fetch(read_only, &[]).await == Ok(Vec::new())).await;
+}
+
+/// A server that scales to zero looks at the last change of each session, and closes idle ones.
+pub(crate) async fn only_a_client_that_holds_or_waits_sends_probes(server: &mut TestServer) {
+    let capture = Capture::start();
+    let db = connect(server).await;
+    let url = server.url() + "?application_name=idle";
+    let clients = [
+        open(store(&url.parse().unwrap())),
+        open(PostgresLocks::new(
+            sqlx::PgPool::connect_lazy(&url).unwrap(),
+        )),
+    ];
+    let own = "pg_stat_activity WHERE application_name = 'idle'";
+    let acquire = async || {
+        let shared = |locks: &Locks| locks.acquire("a", LONG).mode(Mode::Shared).into_future();
+        try_join_all(clients.iter().map(shared)).await.unwrap()
+    };
+    let await_probes = async || {
+        let probed = format!("{own} AND state_change > backend_start + interval '2.5 s'");
+        until(async || count(&db, &probed).await == 2).await;
+    };
+
+    let held = acquire().await;
+    await_probes().await;
+    drop(held);
+    let recent = format!("{own} AND state_change > now() - interval '3 s'");
+    until(async || count(&db, &recent).await == 0).await;
+
+    db.run(&format!("SELECT pg_terminate_backend(pid) FROM {own}"))
+        .await;
+    sleep(Duration::from_millis(2500)).await;
+    until(async || count(&db, own).await == 0).await;
+    assert_eq!(capture.count("message=failed"), 0);
+
+    let _held = acquire().await;
+    await_probes().await;
 }

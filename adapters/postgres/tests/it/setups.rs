@@ -234,11 +234,8 @@ pub(crate) async fn two_schemas_have_one_holder_also_after_a_dump_is_restored(
         capture.count("ambiguous_table")
     };
     // The path still leads to the existing tables, so they are not created again.
-    execute(
-        server,
-        &format!("CREATE SCHEMA other; SET search_path = other, public; {schema}"),
-    )
-    .await;
+    let role = "CREATE ROLE other SUPERUSER; CREATE SCHEMA other; SET ROLE other";
+    execute(server, &format!("{role}; {schema}")).await;
     assert_eq!(lock(LockTables::default()).await, 0);
     execute(server, &format!("SET search_path = other; {schema}")).await;
     assert_eq!(lock(LockTables::default()).await, 1);
@@ -260,11 +257,71 @@ pub(crate) async fn two_schemas_have_one_holder_also_after_a_dump_is_restored(
     assert_eq!(lock(LockTables::default()).await, 2);
 
     // The later table is refused, also where the client would swap records.
-    let later = store(config(server).options("-c search_path=other,public"));
+    let later = store(config(server).options("-c role=other"));
     assert_unusable(later.clone(), "does not lead to public.synod_locks").await;
     execute(server, "DROP PROCEDURE other.synod_locks, synod_locks").await;
     assert_unusable(later.clone(), "LockTables::new").await;
     // Ids would repeat in another table, so they stay.
     assert_eq!(later.write("id/a", 0, "".into()).await, Ok(true));
     execute(server, "DROP SCHEMA other CASCADE").await;
+}
+
+pub(crate) async fn a_chosen_schema_has_its_own_locks(server: &mut TestServer) {
+    let capture = Capture::start();
+    // An older table of another program, where the default path leads some role.
+    let foreign = "DROP SCHEMA public CASCADE; CREATE SCHEMA public;
+        CREATE ROLE foreigner; CREATE SCHEMA foreigner; CREATE TABLE foreigner.synod_locks (id int)";
+    execute(server, foreign).await;
+    let tenants = "CREATE SCHEMA acme; CREATE SCHEMA globex; CREATE SCHEMA initech;
+        CREATE ROLE initech SUPERUSER LOGIN PASSWORD 'a'; ALTER ROLE initech SET search_path = initech";
+    execute(server, tenants).await;
+
+    let mut held = Vec::new();
+    for config in [
+        config(server).options("-c search_path=acme"),
+        config(server).options("-c search_path=globex,public"),
+        config(server).user("initech").password("a"),
+        &config(server),
+    ] {
+        let tables = LockTables::default();
+        tables.create(connector_to(config)).await.unwrap();
+        held.push(open(store(config)).try_acquire("a", LONG).await.unwrap());
+    }
+    assert_eq!(capture.count("ambiguous_table"), 0);
+    execute(
+        server,
+        "DROP SCHEMA foreigner, acme, globex, initech CASCADE",
+    )
+    .await;
+}
+
+pub(crate) async fn no_setting_for_text_changes_a_result(server: &mut TestServer) {
+    let db = connect(server).await;
+    for setting in [
+        "standard_conforming_strings = off",
+        "backslash_quote = off",
+        "array_nulls = off",
+        "transform_null_equals = on",
+        "quote_all_identifiers = on",
+        "bytea_output = escape",
+        "extra_float_digits = -15",
+        "client_encoding = LATIN1",
+        "DateStyle = 'SQL, DMY'",
+        "IntervalStyle = sql_standard",
+        "TimeZone = 'Asia/Kathmandu'",
+    ] {
+        db.run(&format!("ALTER DATABASE postgres SET {setting}"))
+            .await;
+    }
+    db.run("DROP SCHEMA public CASCADE; CREATE SCHEMA public")
+        .await;
+    let tables = LockTables::default();
+    tables.create(connector(server)).await.unwrap();
+
+    crate::procedure::the_procedure_agrees_with_the_reference(server).await;
+    crate::outbox::model::the_store_agrees_with_the_reference(server).await;
+    crate::saga::the_store_agrees_with_the_store_in_memory(server).await;
+    crate::saga::a_purge_removes_only_old_barriers(server).await;
+    crate::cache::the_log_has_each_committed_key_once(server).await;
+    db.run("ALTER DATABASE postgres RESET ALL").await;
 }

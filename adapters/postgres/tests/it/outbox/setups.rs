@@ -5,6 +5,7 @@ use synod_postgres::outbox::{
     AfterDeadLetter, Arrival, Inbox, Outbox, OutboxError, OutboxStore as _, SendError, StoreError,
 };
 use synod_postgres::{Param, Rows};
+use tokio_postgres::types::ToSql;
 
 use super::migrations::RELEASED;
 use super::support::*;
@@ -243,4 +244,28 @@ floors time[], min_position bigint, next_position bigint, writers text[], search
         format!("{:?}", message.headers),
         r#"[("b", "c"), ("d", "e"), ("f", "")]"#
     );
+}
+
+pub(crate) async fn a_driver_may_infer_the_types_of_a_message(server: &mut TestServer) {
+    struct Inferring<'a>(&'a Client);
+
+    #[async_trait::async_trait]
+    impl synod_postgres::Transaction for Inferring<'_> {
+        async fn fetch(&mut self, sql: &str, params: &[Param<'_>]) -> Result<Rows, SqlError> {
+            let values = Vec::from_iter(params.iter().map(|param| -> &(dyn ToSql + Sync) {
+                match param {
+                    Param::Bigint(number) => number,
+                    Param::Bytea(bytes) => bytes,
+                    Param::Text(text) => text,
+                }
+            }));
+            let rows = self.0.query(sql, &values).await?;
+            Ok(rows.iter().map(|row| row.get(0)).collect())
+        }
+    }
+
+    let (outbox, db) = (Outbox::default(), connect(server).await);
+    outbox.create(connector(server)).await.unwrap();
+    outbox.add(Inferring(&db), "key", b"text").await.unwrap();
+    assert_eq!(count(&db, "synod_outbox").await, 1);
 }
