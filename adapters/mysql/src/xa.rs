@@ -2,6 +2,7 @@
 
 mod branch;
 mod receipts;
+mod replication;
 mod requirements;
 mod resource;
 mod sessions;

@@ -1,7 +1,7 @@
 //! The version, settings and tables that XA needs.
 
 use mysql_async::prelude::Queryable as _;
-use mysql_async::{Conn, Error, Row};
+use mysql_async::{Conn, Error};
 
 /// Earlier versions roll a prepared branch back when its connection closes.
 const MIN_MARIADB: [u32; 3] = [10, 5, 2];
@@ -46,22 +46,6 @@ const UNSAFE_TABLES: &str = "SELECT concat(table_schema, '.', table_name, ' (', 
             WHERE {schemas} AND privileges RLIKE 'insert|update')
     ORDER BY 1 LIMIT 10";
 
-/// Queries for the settings that MySQL's "Restrictions on XA Transactions" rules out. Each has the
-/// columns that must be empty, and the remedy. Servers and versions differ in which they know.
-const RULED_OUT: [(&str, &[usize], &str); 5] = [
-    (STATEMENTS, &[0], "set binlog_format to ROW or MIXED"),
-    ("SHOW BINARY LOG STATUS", &[2, 3], REMOVE_FILTER),
-    ("SHOW MASTER STATUS", &[2, 3], REMOVE_FILTER),
-    (MYSQL_FILTERS, &[0], REMOVE_FILTER),
-    (MARIADB_FILTERS, &[0], REMOVE_FILTER),
-];
-const STATEMENTS: &str = "SELECT @@binlog_format AS binlog_format FROM dual WHERE @@log_bin AND @@binlog_format = 'STATEMENT' LIMIT 1";
-const MYSQL_FILTERS: &str = "SELECT lower(filter_name) AS filter FROM performance_schema.replication_applier_global_filters WHERE filter_rule <> '' LIMIT 1";
-const MARIADB_FILTERS: &str =
-    "SELECT lower(variable_name) AS filter FROM information_schema.GLOBAL_VARIABLES
-    WHERE variable_name RLIKE '^REPLICATE_.*(DB|TABLE)$' AND variable_value <> '' LIMIT 1";
-const REMOVE_FILTER: &str = "remove this filter";
-
 /// Returns the statement that sets up a session on a server of this version, or else the reason
 /// for which the server must not be used.
 ///
@@ -89,41 +73,22 @@ pub(super) fn setup(version: &str, lifetime: Option<u64>) -> Result<String, Stri
     ))
 }
 
-/// Returns a refusal that names tables which cannot roll back: of the connection's database, or of all if it has none.
-pub(super) async fn engine_refusal(conn: &mut Conn) -> Result<Option<String>, Error> {
-    let schemas = match conn.opts().db_name() {
+/// Returns the condition for the tables that are checked: those of the connection's database, or of all if it has none.
+pub(super) fn schemas(conn: &Conn) -> &'static str {
+    match conn.opts().db_name() {
         Some(_) => "table_schema = database()",
         None => "table_schema NOT IN ('information_schema', 'mysql', 'performance_schema', 'sys')",
-    };
-    let tables: Vec<Vec<u8>> = conn
-        .query(UNSAFE_TABLES.replace("{schemas}", schemas))
-        .await?;
+    }
+}
+
+/// Returns a refusal that names tables which cannot roll back.
+pub(super) async fn engine_refusal(conn: &mut Conn) -> Result<Option<String>, Error> {
+    let sql = UNSAFE_TABLES.replace("{schemas}", schemas(conn));
+    let tables: Vec<Vec<u8>> = conn.query(sql).await?;
     Ok((!tables.is_empty()).then(|| {
         format!(
             "these tables cannot roll back: {}: run ALTER TABLE ... ENGINE = InnoDB, or revoke this user's right to write them",
             String::from_utf8_lossy(&tables.join(&b", "[..]))
         )
     }))
-}
-
-/// Returns a refusal that names a setting with which XA can stop a replica.
-pub(super) async fn replication_refusal(conn: &mut Conn) -> Result<Option<String>, Error> {
-    for (sql, columns, remedy) in RULED_OUT {
-        let row: Row = match conn.query_first(sql).await {
-            Ok(Some(row)) => row,
-            // The query is for another server, or needs a right that XA itself does not.
-            Ok(None) | Err(Error::Server(_)) => continue,
-            Err(error) => return Err(error),
-        };
-        for &index in columns {
-            let value: Option<String> = row.get_opt(index).and_then(Result::ok);
-            if let Some(value) = value.filter(|value| !value.is_empty()) {
-                let name = row.columns_ref()[index].name_str().to_lowercase();
-                return Ok(Some(format!(
-                    "XA can stop replicas with {name} {value}: {remedy}"
-                )));
-            }
-        }
-    }
-    Ok(None)
 }

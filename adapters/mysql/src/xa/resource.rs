@@ -13,7 +13,8 @@ use synod_time::connection::Password;
 
 use super::branch::MySqlBranch;
 use super::receipts::{SCHEMA, is_reached};
-use super::requirements::{engine_refusal, replication_refusal};
+use super::replication::{filter_refusal, format_warning};
+use super::requirements::engine_refusal;
 use super::sessions::Sessions;
 use super::statement::code;
 use super::takeover::{ATTACHED, list, take_over};
@@ -106,7 +107,10 @@ impl ResourceManager for MySqlXa {
         list(&self.sessions, &mut conn).await?;
         let error = |error| self.sessions.error(&error);
         let refusal = engine_refusal(&mut conn).await.map_err(error)?;
-        let risk = replication_refusal(&mut conn).await.map_err(error)?;
+        let risk = filter_refusal(&mut conn).await.map_err(error)?;
+        if let Some(warning) = format_warning(&mut conn).await.map_err(error)? {
+            self.sessions.warn(warning);
+        }
         if refusal.is_none() {
             // Frequent reads of `INNODB_TRX` block takeovers, so this one comes last. Only MariaDB
             // executes the comment.

@@ -165,9 +165,14 @@ impl Sessions {
         let (Some(cause), 1..) = (&risk, self.lifetime.load(Ordering::Relaxed)) else {
             return self.refuse_for(risk);
         };
-        let task = Task::start("mysql_check", &self.address);
-        task.incident(self.clock.now(), "unsafe_replication", cause);
+        self.warn(cause);
         Ok(())
+    }
+
+    /// Reports a risk to replicas.
+    pub(super) fn warn(&self, risk: &str) {
+        let task = Task::start("mysql_check", &self.address);
+        task.incident(self.clock.now(), "unsafe_replication", risk);
     }
 
     pub(super) fn error(&self, error: &Error) -> ResourceError {

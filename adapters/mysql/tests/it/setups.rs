@@ -59,10 +59,25 @@ pub(crate) async fn unsafe_replication_is_named(stock: &mut Stock) {
     let capture = Capture::start();
     // As a manager does, which must keep working.
     stock.xa.set_transaction_timeout(Duration::from_secs(60));
-    for bad in [
+    let harmless = [
+        "log_bin=log",
+        "sync_binlog=1",
+        "performance_schema=1",
         "binlog_format=STATEMENT",
         "binlog_ignore_db=a",
+        "replicate_do_db=test",
+        "replicate_ignore_table=mysql.plugin",
+        // Managed servers have this one.
+        "replicate_wild_ignore_table=mysql.%",
+    ];
+    stock.crash(&harmless).await;
+    resource(&stock.server.url()).check().await.unwrap();
+    assert_eq!(capture.count("binlog_format"), 1);
+
+    for bad in [
+        "binlog_ignore_db=test",
         "replicate_do_db=a",
+        "replicate_wild_ignore_table=te%.notes",
     ] {
         let settings = ["log_bin=log", "sync_binlog=1", "performance_schema=1", bad];
         stock.crash(&settings).await;
