@@ -90,9 +90,9 @@ pub trait ReopenStorage: Send {
 /// A factory for the transports that the suite tests.
 #[async_trait::async_trait]
 pub trait Network: Send + Sync {
-    /// The transport under test. It must carry messages of at least 1 MiB, keep at least 64 small
-    /// messages in flight to a peer, and report that a node has left once the transport of that
-    /// node is dropped.
+    /// The transport under test. It must carry messages of 1 MiB and 4 KiB unless it states a lower
+    /// limit, keep at least 64 small messages in flight to a peer, and report that a node has left
+    /// once the transport of that node is dropped.
     type Transport: Transport<Bytes>;
 
     /// Starts a node, or starts it again after its transport was dropped. The suite starts the

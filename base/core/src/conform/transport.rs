@@ -19,8 +19,12 @@ const C: NodeId = NodeId(3);
 /// The number of messages that must fit into the queue of a link.
 const WINDOW: u64 = 16;
 
-/// The limit of the longest message. It exceeds the defaults of NATS (1 MiB) and gRPC (4 MiB).
+/// The most that is checked of a stated limit. It exceeds the default of gRPC, which is 4 MiB.
 const LONGEST: usize = 5 << 20;
+
+/// The longest message of a log with the default limits: 1 MiB and its envelope. It exceeds the
+/// default of NATS.
+const FULL: usize = (1 << 20) + 4096;
 
 /// The time after which the suite drops a receive.
 const BRIEF: Duration = Duration::from_millis(1);
@@ -51,7 +55,7 @@ async fn check<N: Network>(nodes: &mut Net<N>, steps: &mut &'static str) -> Chec
     *steps = "node 1 sends node 2 pairs of messages, from 16 bytes to 1 MiB";
     nodes.sizes().await?;
 
-    *steps = "node 1 sends a message of almost 5 MiB, unless `max_message_bytes` states less";
+    *steps = "node 1 sends a little over 1 MiB, or what `max_message_bytes` states, up to 5 MiB";
     nodes.longest().await?;
 
     *steps = "node 1 sends to itself, to an unknown node, on an unknown link, and to node 2";
@@ -127,7 +131,7 @@ impl<N: Network> Net<N> {
 
     /// Finds a limit that the transport does not state. A log would repeat such a message forever.
     async fn longest(&mut self) -> Checked {
-        let limit = self.transports[&A].max_message_bytes().unwrap_or(LONGEST);
+        let limit = self.transports[&A].max_message_bytes().unwrap_or(FULL);
         let len = LogLimits::payload_within(limit.min(LONGEST));
         let sent = self.send(self.route(A, B)?, 1, len).await?;
         self.expect(sent).await

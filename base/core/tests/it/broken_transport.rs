@@ -275,7 +275,10 @@ impl Network for Net {
 
 #[test]
 fn the_network_in_memory_conforms() {
-    for harmless in [Fault::None, Fault::DropsAbove(1 << 20, Some(1 << 20))] {
+    let stated = Fault::DropsAbove(1 << 20, Some(1 << 20));
+    // The default of gRPC, which no message of a default log reaches.
+    let unstated = Fault::DropsAbove(4 << 20, None);
+    for harmless in [Fault::None, stated, unstated] {
         let report = block_on(conform::transport(Net::new(harmless))).unwrap();
         assert_eq!(report.checked.len(), 12);
         assert_eq!(report.skipped, [""; 0]);
@@ -295,7 +298,8 @@ fn rules_that_cannot_be_checked_are_reported() {
 #[test]
 fn each_fault_breaks_its_rule() {
     let limits = [
-        (Fault::DropsAbove(4 << 20, None), rule::ARRIVES),
+        (Fault::DropsAbove(1 << 20, None), rule::ARRIVES),
+        (Fault::DropsAbove(4 << 20, Some(8 << 20)), rule::ARRIVES),
         (Fault::DropsAbove(1 << 20, Some(2 << 20)), rule::ARRIVES),
     ];
     for &(fault, expected) in RULES.iter().chain(&limits) {
