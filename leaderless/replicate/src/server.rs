@@ -122,21 +122,25 @@ impl Server {
         });
     }
 
-    /// Waits until the layout has N members, no linked member has another list, and this node has
-    /// [filled](Status::filling) its partitions. With an empty directory and 3/2/2, that needs both
-    /// other replicas of each. Earlier requests may time out.
+    /// Waits until the layout has N members, and this node has [filled](Status::filling) its
+    /// partitions. With an empty directory and 3/2/2, that needs both other replicas of each.
+    /// Earlier requests may time out.
     ///
-    /// A change of the members is complete when this call has returned on all of them.
+    /// A change of the members is complete when all have the new list, and this call has then
+    /// returned on each. It waits up to 2 s for members with another list, so a rolling change goes on.
     ///
     /// # Errors
     ///
     /// [`ServerError::Waiting`] after `limit`, or the reason why the node has stopped.
     pub async fn ready(&self, limit: Duration) -> Result<(), ServerError> {
+        let (began, patience) = (tokio::time::Instant::now(), (limit / 2).min(2 * INTERVAL));
         let is_ready = |status: &Status| {
             let members = self.members.borrow();
             // A removed node may keep its old list, and must not hold up the members.
             let is_removed = |peer| !members.addresses.contains_key(peer);
-            let all_agree = status.disagreeing.iter().all(is_removed);
+            // The news that a member has the list may be on its way, and begins another comparison.
+            let all_agree =
+                status.disagreeing.iter().all(is_removed) || began.elapsed() >= patience;
             members.layout.members().len() >= self.copies && all_agree && status.filling == 0
         };
         self.wait_until(limit, is_ready).await

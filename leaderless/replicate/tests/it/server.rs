@@ -183,8 +183,8 @@ async fn a_node_reports_a_peer_of_another_cluster_and_one_with_another_layout() 
     b.ready(LIMIT).await.unwrap();
     c.set_members(members(&[("c", &c)]));
     until(async || !status(&b).await.disagreeing.is_empty()).await;
-    let why = b.ready(Duration::ZERO).await.unwrap_err().to_string();
-    assert!(why.contains("another list or N on c"), "{why}");
+    // A rollout restarts the next node only when the last one is ready.
+    b.ready(LIMIT).await.unwrap();
     c.ready(LIMIT).await.unwrap();
 }
 
