@@ -70,7 +70,7 @@ pub struct Config {
     /// `None` means no limit.
     pub(crate) max_connections_per_address: Option<usize>,
     /// `synod.clientMemoryInMb`.
-    pub(crate) client_memory_mib: usize,
+    pub(crate) client_memory_mib: Option<usize>,
     pub(crate) max_frame_bytes: usize,
     pub(crate) container_check_interval: Duration,
     pub(crate) has_ttl_nodes: bool,
@@ -175,7 +175,7 @@ impl Config {
             max_session_timeout,
             max_connections: settings.limit("maxCnxns", 0)?,
             max_connections_per_address: settings.limit("maxClientCnxns", 60)?,
-            client_memory_mib: client_memory_mib.unwrap_or(256) as usize,
+            client_memory_mib: client_memory_mib.map(|mib| mib as usize),
             max_frame_bytes: settings.count("jute.maxbuffer", 0xfffff)? as usize,
             container_check_interval: settings
                 .time("znode.container.checkIntervalMs", Duration::from_secs(60))?,

@@ -37,13 +37,15 @@ pub(crate) fn machine(config: &Config) -> Result<synod_zookeeper::Config, Error>
         .max_connections_per_address(config.max_connections_per_address.unwrap_or(usize::MAX))
         .max_frame_bytes(config.max_frame_bytes.min(REQUEST_BYTES))
         .commit_timeout(commit_timeout(config))
-        .client_memory_bytes(config.client_memory_mib.min(usize::MAX >> 20) << 20)
         .sweep_interval(config.container_check_interval)
         .ttl_nodes(config.has_ttl_nodes)
         .skip_acl(config.skips_acl)
         .reconfig(config.allows_reconfig)
         .quotas(config.enforces_quotas)
         .read_only_mode(config.has_read_only_mode);
+    if let Some(mib) = config.client_memory_mib {
+        builder = builder.client_memory_bytes(mib.min(usize::MAX >> 20) << 20);
+    }
     // The clients of a standalone server have no other server to try.
     if !config.members.is_empty() {
         builder = builder.sync_limit(sync_limit(config));

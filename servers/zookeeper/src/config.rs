@@ -28,6 +28,8 @@ pub struct Config {
     pub(crate) max_pending_bytes: usize,
     pub(crate) connection_buffer_bytes: usize,
     pub(crate) client_memory_bytes: usize,
+    /// Whether the application has chosen that limit.
+    pub(crate) is_client_memory_chosen: bool,
     pub(crate) batches_in_flight: usize,
     pub(crate) allows_ttl_nodes: bool,
     pub(crate) skips_acls: bool,
@@ -162,6 +164,7 @@ impl Default for Config {
             max_pending_bytes: 16 << 20,
             connection_buffer_bytes: 4 << 20,
             client_memory_bytes: 256 << 20,
+            is_client_memory_chosen: false,
             batches_in_flight: 2,
             allows_ttl_nodes: false,
             skips_acls: false,
@@ -270,9 +273,10 @@ impl ConfigBuilder {
     /// Limits the input, pending requests, output and watches of all connections together, with the
     /// buffers of the driver. Large requests wait near the limit, and beyond it the node closes the
     /// connections that hold most. A limit below twice [`max_frame_bytes`](Self::max_frame_bytes)
-    /// is raised to that. Default: 256 MiB.
+    /// is raised to that. Default: 256 MiB or eight frames, without the watches.
     pub const fn client_memory_bytes(mut self, limit: usize) -> Self {
         self.0.client_memory_bytes = limit;
+        self.0.is_client_memory_chosen = true;
         self
     }
 
@@ -415,7 +419,10 @@ impl ConfigBuilder {
                 return Err(ConfigError::UnknownScheme(name.clone()));
             }
         }
-        config.client_memory_bytes = config.client_memory_bytes.max(2 * config.max_frame_bytes);
+        // A message above an eighth of the limit may close connections.
+        let frames = if config.is_client_memory_chosen { 2 } else { 8 };
+        let least = config.max_frame_bytes.saturating_mul(frames);
+        config.client_memory_bytes = config.client_memory_bytes.max(least);
         Ok(config)
     }
 }

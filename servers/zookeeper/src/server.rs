@@ -66,6 +66,7 @@ impl Server {
             config,
         };
         server.connections.budget.limit_bytes = server.config.client_memory_bytes;
+        server.connections.budget.counts_watches = server.config.is_client_memory_chosen;
         server.replace_state(State::default());
         server
     }

@@ -1,6 +1,6 @@
 //! The memory that the connections of a node share.
 //!
-//! Watches take their part first. The use of the rest decides:
+//! Watches take their part first if the application has chosen the limit. The use of the rest decides:
 //!
 //! | in use | consequence |
 //! |---|---|
@@ -39,6 +39,7 @@ pub(super) struct Budget {
     pub(super) limit_bytes: usize,
     /// The sum of the connections' `counted_bytes`.
     pub(super) buffered_bytes: usize,
+    pub(super) counts_watches: bool,
     pub(super) watch_bytes: usize,
     /// The writes that are not yet applied. They outlive their connections.
     pub(super) proposed_bytes: usize,
@@ -49,6 +50,11 @@ pub(super) struct Budget {
 }
 
 impl Budget {
+    /// Returns what watches of this size count.
+    pub(super) const fn of_watches(&self, bytes: usize) -> usize {
+        if self.counts_watches { bytes } else { 0 }
+    }
+
     pub(super) const fn used_bytes(&self) -> usize {
         self.buffered_bytes + self.proposed_bytes + self.watch_bytes
     }

@@ -91,7 +91,7 @@ impl Connections {
     /// Enforces the budget, and gives the first waiting connection its turn if there is room. That
     /// connection's `receive` wakes the next one, so the driver serves small requests in between.
     pub(super) fn balance(&mut self) {
-        self.budget.watch_bytes = self.watches.bytes;
+        self.budget.watch_bytes = self.budget.of_watches(self.watches.bytes);
         if self.budget.used_bytes() > self.budget.limit_bytes {
             self.close_largest();
         }
@@ -122,7 +122,8 @@ impl Connections {
 
     /// Closes the connections that hold most, until nothing has to wait. Their sessions stay.
     fn close_largest(&mut self) {
-        let held = |it: &Connection| it.held_bytes() + self.watches.bytes_of(it.id());
+        let watched = |it: &Connection| self.budget.of_watches(self.watches.bytes_of(it.id()));
+        let held = |it: &Connection| it.held_bytes() + watched(it);
         let mut holders = BinaryHeap::from_iter(self.open.values().map(|it| (held(it), it.id())));
         while self.budget.is_half_used()
             && let Some((held_bytes @ 1.., id)) = holders.pop()
@@ -308,7 +309,7 @@ impl Connections {
             return false;
         };
         self.watches.remove_connection(id);
-        self.budget.watch_bytes = self.watches.bytes;
+        self.budget.watch_bytes = self.budget.of_watches(self.watches.bytes);
         self.budget.buffered_bytes -= connection.account.counted_bytes;
         self.budget.end_wait(&mut connection);
         self.held.remove(&id);

@@ -140,6 +140,22 @@ fn watches_count_until_they_fire_or_their_connection_ends() {
 }
 
 #[test]
+fn the_default_limit_leaves_watches_out_and_has_room_for_eight_frames() {
+    let mut cluster = Cluster::with(Config::builder());
+    let client = cluster.connect(1);
+    cluster.send(client, [exists("/absent", true)]);
+    assert_eq!(cluster.nodes[1].server.statistics().watches, 1);
+    assert_eq!(used(&cluster), 0);
+
+    let config = Config::builder()
+        .max_frame_bytes(100 << 20)
+        .build()
+        .unwrap();
+    let limit = format!("client_memory_bytes: {}", 800 << 20);
+    assert!(format!("{config:?}").contains(&limit), "{config:?}");
+}
+
+#[test]
 fn a_large_frame_counts_from_its_header_until_it_is_applied() {
     let (mut cluster, _, mut writers) = with_stalled(40);
     cluster.nodes[1].is_cut_off = true;
