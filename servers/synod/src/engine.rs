@@ -350,8 +350,14 @@ impl Engine {
         }
     }
 
-    fn replace(&mut self, snapshot: Chunks) -> Result<()> {
+    /// Replaces the state by a snapshot, unless `check` refuses its records.
+    fn replace(
+        &mut self,
+        snapshot: Chunks,
+        check: fn(&Self, &Records) -> Result<()>,
+    ) -> Result<()> {
         let (mut records, sessions, data) = stored::thaw(snapshot)?;
+        check(self, &records)?;
         self.check_version(records.version())?;
         self.check_origin(records.origin().or_else(|| records.own_origin()))?;
         // In a snapshot from before the first command, this origin is still to be proposed.
@@ -439,7 +445,7 @@ impl StateMachine for Engine {
     }
 
     fn restore(&mut self, snapshot: Chunks) -> std::result::Result<(), StateMachineError> {
-        self.replace(snapshot).map_err(flatten)
+        self.replace(snapshot, |_, _| Ok(())).map_err(flatten)
     }
 
     fn applied(&self) -> LogIndex {

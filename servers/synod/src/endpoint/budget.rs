@@ -54,6 +54,8 @@ pub(super) struct Account<'a> {
     blocks: Vec<Share>,
     /// The memory of all requests under way.
     under_way: usize,
+    /// Whether that includes the watches.
+    pub(super) counts_watches: bool,
     /// Whether the connection is not read until one of these requests has its response.
     is_paused: bool,
     unsent: Option<Share>,
@@ -70,6 +72,7 @@ impl<'a> Account<'a> {
             small: 0,
             blocks: Vec::new(),
             under_way: 0,
+            counts_watches: false,
             is_paused: false,
             unsent: None,
             deadline: Watchdog::with_period(runtime, REQUEST_PERIOD),
@@ -108,10 +111,14 @@ impl<'a> Account<'a> {
             frame = Bytes::copy_from_slice(&frame);
         }
         let request = Framed::decode(frame)?;
-        let is_boxed = !matches!(request, Request::Call(Call::Session(_)));
+        let held = match request {
+            Request::Call(Call::Recent(_)) if !self.counts_watches => 0,
+            Request::Call(Call::Session(_)) => len + FUTURE,
+            _ => len + 2 * FUTURE,
+        };
         let ticket = Ticket {
             small: if share.is_some() { 0 } else { len },
-            held: len + if is_boxed { 2 * FUTURE } else { FUTURE },
+            held,
             is_recent: matches!(request, Request::Call(Call::Recent(_))),
             _share: share,
         };

@@ -97,6 +97,7 @@ async fn serve(stream: BoxStream, port: &Port, activity: &Activity) -> io::Resul
     let mut under_way = FuturesUnordered::new();
     let mut watchdog = Watchdog::new(&endpoint.runtime);
     let mut account = Account::new(&port.budgets, &endpoint.runtime);
+    account.counts_watches = endpoint.counts_watches;
     // The rights of a connection end with it. In the last part of its age, it ends when it is idle.
     let max_age = port.access.security.max_connection_age();
     let mut aging = max_age.map(|age| endpoint.runtime.sleep(age - age / 16).boxed().fuse());

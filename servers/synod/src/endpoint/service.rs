@@ -30,6 +30,7 @@ pub(crate) struct Endpoint {
     pub(crate) gate: Gate,
     /// The most bytes that all connections of clients hold.
     pub(crate) client_memory: usize,
+    pub(crate) counts_watches: bool,
     /// The outcome of the node, once it has ended.
     pub(crate) outcome: OnceLock<Result<(), NodeError>>,
 }

@@ -13,6 +13,7 @@ use xxhash_rust::xxh3::Xxh3;
 
 use super::control::Transfer;
 use super::origin::Origin;
+use super::records::Records;
 use super::shared::{Frozen, News, Part, Shared};
 use super::{Batch, Engine};
 use crate::durable;
@@ -187,12 +188,7 @@ impl Engine {
             return Ok(());
         };
         // This node has never agreed with a majority, so its first content may be data.
-        if self
-            .shared
-            .lock()
-            .records
-            .origins_are(Origin::may_be_unique)
-        {
+        if self.shared.lock().records.origins_are(Origin::is_unique) {
             return Err(EXISTING_DATA.into());
         }
         let outcome = if self.receive(parts)? {
@@ -223,7 +219,8 @@ impl Engine {
             let part = part.ok_or_else(|| StateMachineError::new("the donor has failed"));
             Some(part).filter(|part| !part.as_ref().is_ok_and(Bytes::is_empty))
         });
-        let restored = self.replace(Chunks::new(Chunks::from(first).chain(rest.fuse())));
+        let snapshot = Chunks::new(Chunks::from(first).chain(rest.fuse()));
+        let restored = self.replace(snapshot, Self::check_donor);
         if !is_cut.load(Relaxed) {
             return restored.map(|()| true);
         }
@@ -231,6 +228,17 @@ impl Engine {
         self.batch = Batch::Void;
         self.update_isolation();
         Ok(false)
+    }
+
+    /// Refuses a donor that is known to lack the first content of this database.
+    fn check_donor(&self, donor: &Records) -> durable::Result<()> {
+        let origins = self.shared.lock().records.origins();
+        if let Some((own, cluster)) = origins
+            && let Some(warning) = own.check_donor(cluster, donor.falls_short_of_origin())?
+        {
+            self.shared.tell(News::Warning(warning));
+        }
+        Ok(())
     }
 
     pub(super) fn check_whole(&self) -> durable::Result<()> {

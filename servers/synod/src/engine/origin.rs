@@ -44,13 +44,32 @@ impl Origin {
         self.version == other.version && self.size_bytes > other.size_bytes
     }
 
-    /// Returns whether the other nodes may lack this content. Even if the log names it, those
-    /// with a schema have only warned.
-    pub(super) fn may_be_unique(self, cluster: Self) -> bool {
-        if self.digest == cluster.digest {
-            return self.copy_name().is_some();
+    /// Returns whether this database began with less than `cluster`.
+    pub(super) fn falls_short(self, cluster: Self) -> bool {
+        self.digest != cluster.digest && cluster.exceeds(self)
+    }
+
+    /// Returns whether this database began with more than the cluster, so that no donor has it.
+    pub(super) fn is_unique(self, cluster: Self) -> bool {
+        cluster.falls_short(self)
+    }
+
+    /// Refuses to repair the origin of the cluster by a donor that began with less. Otherwise the
+    /// content may be a schema, and the result is a warning.
+    pub(super) fn check_donor(
+        self,
+        cluster: Self,
+        donor_falls_short: bool,
+    ) -> durable::Result<Option<String>> {
+        if donor_falls_short && self.digest == cluster.digest && self.copy_name().is_some() {
+            return Err(EXISTING_DATA.into());
         }
-        self.exceeds(cluster)
+        Ok(self.copy_name().map(|name| {
+            format!(
+                "is repaired before it has once agreed with a majority; the file `{name}` in the \
+                 data directory has the content with which its database began"
+            )
+        }))
     }
 
     /// Returns whether this database is empty, and the cluster began with content.

@@ -7,6 +7,7 @@
 //! | `v` | the version of the cluster |
 //! | `o` | the origin of this database, until other nodes are known to have its content |
 //! | `O` | the origin of the cluster |
+//! | `l` | none: this state began with less than the origin of the cluster |
 //! | `t`, name | the time of a timer |
 //! | `d`, time, name | the command of that timer |
 //! | `f`, index | a command and its response in the feed |
@@ -59,12 +60,24 @@ impl Records {
 
     pub(super) fn set_origin(&mut self, origin: Origin) {
         self.set(b"O".into(), Some(origin.to_bytes()));
+        if self.origins_are(Origin::falls_short) {
+            self.set(b"l".into(), Some(Bytes::new()));
+        }
     }
 
-    /// Returns whether the origins of this database and of the cluster have this relation.
+    pub(super) fn falls_short_of_origin(&self) -> bool {
+        self.all.contains_key(&b"l"[..])
+    }
+
+    /// Returns the origins of this database and of the cluster.
+    pub(super) fn origins(&self) -> Option<(Origin, Origin)> {
+        self.own_origin().zip(self.origin())
+    }
+
+    /// Returns whether these origins have this relation.
     pub(super) fn origins_are(&self, how: fn(Origin, Origin) -> bool) -> bool {
-        let origins = self.own_origin().zip(self.origin());
-        origins.is_some_and(|(own, cluster)| how(own, cluster))
+        self.origins()
+            .is_some_and(|(own, cluster)| how(own, cluster))
     }
 
     /// Replaces or removes a timer.

@@ -54,6 +54,8 @@ pub(super) struct Settings {
     pub(super) founders: Option<String>,
     pub(super) replaces_lost: bool,
     pub(super) client_memory: usize,
+    /// Whether watches count towards `client_memory`.
+    pub(super) counts_watches: bool,
     pub(super) engine: Options,
     pub(super) observer: Option<Observer>,
     pub(super) node: synod_node::ConfigBuilder,
@@ -86,6 +88,7 @@ impl ServerBuilder {
             founders: None,
             replaces_lost: false,
             client_memory: 256 << 20,
+            counts_watches: false,
             engine: Options {
                 verify_every: Some(Duration::from_secs(60)),
                 ..Options::default()
@@ -256,12 +259,13 @@ impl ServerBuilder {
 
     /// Limits the memory of all connections of clients together: their requests, watches, responses
     /// and buffers. From seven eighths on, the server closes the connection that holds most, whose
-    /// client keeps its sessions. At least 16 MiB. Default: 256 MiB.
+    /// client keeps its sessions. At least 16 MiB. Default: 256 MiB, without the watches.
     ///
     /// A connection counts 6 KiB, and a watch 4 KiB. Long requests and long answers wait only at
     /// 64 MiB each, so leave room for these if clients use them.
     pub const fn client_memory(mut self, limit_bytes: usize) -> Self {
         self.settings.client_memory = limit_bytes;
+        self.settings.counts_watches = true;
         self
     }
 

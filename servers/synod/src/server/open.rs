@@ -215,6 +215,7 @@ impl Start {
             runtime: runtime.clone(),
             gate,
             client_memory: settings.client_memory,
+            counts_watches: settings.counts_watches,
             outcome: OnceLock::new(),
         });
         let accept = clients

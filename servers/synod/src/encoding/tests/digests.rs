@@ -152,3 +152,36 @@ fn the_digest_never_changes() {
     );
     assert_eq!(of(state), 8_601_606_240_868_748_211);
 }
+
+/// `bb99846e` has these values. In several of these positions, `d84831b1` ignored the order.
+#[test]
+fn the_digest_of_a_list_never_changes_in_any_position() {
+    #[derive(Serialize)]
+    #[serde(transparent)]
+    struct Transparent(Vec<u32>);
+
+    #[derive(Serialize, Clone)]
+    #[serde(into = "Vec<u32>")]
+    struct Converted;
+
+    impl From<Converted> for Vec<u32> {
+        fn from(_: Converted) -> Self {
+            vec![2, 1]
+        }
+    }
+
+    let digests = [
+        of(everywhere(|| vec![2, 1])),
+        of(everywhere(set)),
+        of(Transparent(vec![2, 1])),
+        of(Converted),
+        of(Mutex::new(vec![2, 1])),
+        of(serde_json::json!({ "x": [2, 1] })),
+    ];
+    let list = 14_789_046_593_781_805_569;
+    let (lists, sets) = (1_770_478_646_106_456_367, 10_717_229_533_446_048_589);
+    assert_eq!(
+        digests,
+        [lists, sets, list, list, list, 12_767_783_588_704_785_824]
+    );
+}

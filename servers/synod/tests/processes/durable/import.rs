@@ -22,6 +22,13 @@ fn declared(rows: &str, has_data: bool) -> Disk {
     disk
 }
 
+/// Returns the contents of the files in which a data directory keeps an origin.
+fn copies_in(directory: &std::path::Path) -> Vec<String> {
+    let files = directory.read_dir().unwrap().map(Result::unwrap);
+    let files = files.filter(|it| it.file_name().to_string_lossy().starts_with("origin-"));
+    Vec::from_iter(files.map(|it| std::fs::read_to_string(it.path()).unwrap()))
+}
+
 async fn end_of(server: &Server<Fake>) -> FailureKind {
     FailureKind::from(&soon(server.stopped()).await.unwrap_err())
 }
@@ -129,6 +136,39 @@ async fn a_majority_with_only_the_schema_does_not_repair_the_origin_away() {
 
     assert_eq!(end_of_minority(&admin, &first).await, ExistingData);
     assert_eq!(disk.lock().committed.rows[1], "x");
+}
+
+#[tokio::test]
+async fn a_schema_is_repaired_before_its_first_comparison_and_keeps_its_copy() {
+    let cluster = MemoryCluster::new(3);
+    let (root, log) = (tempfile::tempdir().unwrap(), crate::pods::Log::default());
+    let node = |id| {
+        cluster
+            .node(id)
+            .verify_every(None)
+            .on_divergence(Divergence::Repair)
+    };
+    let nodes = [node(1), node(2), log.of(node(3).data(root.path()), "event")];
+    let disks = [(); 3].map(|()| filled("schema"));
+    let servers = join_all(
+        nodes
+            .into_iter()
+            .zip(&disks)
+            .map(|(node, it)| start(node, it)),
+    )
+    .await;
+    submit(&servers[0], add("a")).await;
+    eventually(async || disks[2].lock().committed.rows == ["schema", "v1", "a"]).await;
+
+    disks[2].lock().committed.rows.push("damage".into());
+    let admin = cluster.client().build_admin().unwrap();
+    eventually(async || {
+        _ = admin.verify().await;
+        disks[2].lock().committed.rows == ["schema", "v1", "a"]
+    })
+    .await;
+    eventually(async || log.has(&["is repaired before", "origin-"])).await;
+    assert_eq!(copies_in(root.path()), ["schema"]);
 }
 
 #[tokio::test]
@@ -244,11 +284,8 @@ async fn an_interrupted_import_continues_and_its_snapshot_erases_no_data() {
         let later = start(log.of(node, "event"), &disk).await;
         assert_eq!(rows(&later).await, "x y v1 a");
 
-        let files = root.path().read_dir().unwrap().map(Result::unwrap);
-        let files = files.filter(|it| it.file_name().to_string_lossy().starts_with("origin-"));
-        let kept = files.map(|it| std::fs::read_to_string(it.path()).unwrap());
         eventually(async || log.has(&["has a copy"]) != copies.is_empty()).await;
-        assert!(kept.eq(copies));
+        assert!(copies_in(root.path()) == copies);
     }
 }
 
