@@ -64,10 +64,15 @@ impl Node {
         })
     }
 
-    /// Returns the time of the last attempt to connect, unless its link works.
+    /// Returns the time of the last attempt to connect, unless its link works or is just being
+    /// replaced, as after a rest.
     pub(super) fn unanswered(&self) -> Option<Instant> {
         let state = guard(&self.state);
-        (state.attempts > 0 || state.open().is_some_and(Link::has_ended)).then_some(state.opened)
+        let is_dialing = state.attempts == 1
+            && state.expires > Some(state.opened + PATIENCE)
+            && state.opened.elapsed() < PATIENCE / 2;
+        let has_failed = state.attempts > 0 && !is_dialing;
+        (has_failed || state.open().is_some_and(Link::has_ended)).then_some(state.opened)
     }
 
     /// Sends a command, and judges the link by its reply.

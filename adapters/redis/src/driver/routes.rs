@@ -3,7 +3,7 @@
 use alloc::collections::BTreeMap;
 use alloc::sync::{Arc, Weak};
 use core::time::Duration;
-use std::sync::Mutex;
+use std::sync::{Mutex, OnceLock};
 
 use futures::future::{FutureExt as _, join_all, select_ok};
 use futures::stream::{FuturesUnordered, StreamExt as _};
@@ -28,7 +28,8 @@ const MAP_PAUSE: Backoff = Backoff::up_to_times(PROBE_INTERVAL, 10);
 /// time: `MAX_LAG` in `server.lua`.
 const MANDATE: Duration = Duration::from_secs(3);
 
-/// The longest wait for the Sentinels after a rest. A command then goes to the last primary.
+/// The longest wait for the Sentinels after a rest. Commands then go to the last primary.
+/// Routes that obey no majority wait for a fifth of it, because a limiter has a short time-out.
 const VERIFICATION: Duration = Duration::from_millis(500);
 
 /// The server with the most votes, and whether these are a majority.
@@ -47,6 +48,8 @@ struct Election {
     primary: Reply<Arc<Node>>,
     has_majority: bool,
     expires: Instant,
+    /// The end of the wait for the next election, which all commands share.
+    awaited_until: Arc<OnceLock<Instant>>,
 }
 
 pub(super) struct Routes {
@@ -102,7 +105,7 @@ impl Routes {
     async fn current_election(&self) -> Option<Election> {
         self.demand.notify_one();
         self.ready.wait().await;
-        // A limiter has a short time-out, which Sentinels that hang would use up after each rest.
+        // Sentinels that hang should not delay a limiter after each rest.
         let is_awaited = |it: &Election| {
             it.expires <= Instant::now()
                 && (self.obeys_majority || it.has_majority || it.primary.is_err())
@@ -113,7 +116,11 @@ impl Routes {
         }
         let mut elections = self.election.subscribe();
         let next = elections.wait_for(|next| !next.as_ref().is_some_and(is_awaited));
-        _ = timeout(&TokioClock::new(), VERIFICATION, next).await;
+        let (now, share) = (Instant::now(), if self.obeys_majority { 1 } else { 5 });
+        let end = *last
+            .awaited_until
+            .get_or_init(|| now + VERIFICATION / share);
+        _ = timeout(&TokioClock::new(), end - now, next).await;
         self.election.borrow().clone()
     }
 
@@ -224,6 +231,7 @@ impl Routes {
             primary,
             has_majority,
             expires,
+            awaited_until: Arc::default(),
         }));
     }
 

@@ -4,7 +4,7 @@
 --                   process  the address of a table of Lua at the last check
 --                   parent   the replication id before the last promotion
 --                   replicas `id` and `parent`, the number of replicas that count, and ' stopped'
---                            while the primary refuses because it may be cut off
+--                            while the primary refuses because they have fallen silent
 --                   since    the start of the last quarantine
 --                   checked  the time of the last check
 --                   token    the greatest token of any lock
@@ -63,12 +63,12 @@ local has_lost_replica = false
 
 -- Fails unless the primary hears half of the replicas that count. A listed replica counts: if it is
 -- silent, it may be a new primary beyond a partition. A primary that has stopped for that reason
--- keeps its count when the connections time out. Any other replica that has left counts by the rule:
+-- keeps its count however the connections end: a successor's closes when the partition heals.
 --
---   listed   no: it has closed its connection, as at a restart
---   unnamed  if no lock was used for max_ttl, since the Sentinels may be beyond the same partition
---   strict   yes
---   named    no, and nothing fails: a majority of the Sentinels names this primary
+--   listed   no other replica counts: it has closed its connection, as at a restart
+--   unnamed  at least one counts: most Sentinels are away, and may have promoted it
+--   strict   each replica counts that has ever been listed
+--   named    none counts: a majority of the Sentinels names this primary
 local function check_replicas(replication, rule)
   -- A backup has port 0. A replica that has reconnected is listed twice until its old connection
   -- times out.
@@ -82,17 +82,19 @@ local function check_replicas(replication, rule)
   local reign = id .. known_parent .. ' '
   local record = (call('HGET', server_key, 'replicas') or ''):match(reign .. '(%d.*)') or '0'
   local had, is_named = tonumber(record:match('%d+')), rule == 'named'
-  local may_be_cut_off = record:find('stopped') or rule == 'unnamed' and now - checked > max_ttl
-  local count = math.max(online, (may_be_cut_off or rule == 'strict') and not is_named and had or 0)
+  local has_stopped = record:find('stopped') and not is_named
+  local count = math.max(online, (has_stopped or rule == 'strict') and had or 0, rule == 'unnamed' and 1 or 0)
   local stops = 2 * heard < count and not is_named
-  local new_record = count .. (stops and (may_be_cut_off or heard < online) and ' stopped' or '')
+  local new_record = count .. (stops and (has_stopped or heard < online) and ' stopped' or '')
   if new_record ~= record then
     local is_stored = type(redis.pcall('HSET', server_key, 'replicas', reign .. new_record)) == 'number'
     has_lost_replica = is_stored and count < had and not is_named
   end
   if stops then
+    local remedy = rule == 'unnamed' and 'restore a majority of its Sentinels'
+      or format('if they are gone for good, run HDEL %s replicas', server_key)
     error(format('NOREPLICAS it hears %d of its %d replicas, so another may be the primary: restore them, '
-      .. 'set `allow_lone_primary`, or if they are gone for good, run HDEL %s replicas', heard, count, server_key), 0)
+      .. 'set `allow_lone_primary`, or %s', heard, count, remedy), 0)
   end
 end
 

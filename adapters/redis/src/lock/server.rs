@@ -75,9 +75,16 @@ pub(super) struct Flags {
     has_replied: AtomicBool,
     /// Whether scripts cannot call `INFO`, and the client has checked the eviction policy instead.
     lacks_info: AtomicBool,
-    client_rests: AtomicBool,
-    /// The time until which the first request after a rest may replace an idle connection.
-    waking_until: Mutex<Instant>,
+    rest: Mutex<Rest>,
+}
+
+/// The last rest of the client.
+#[derive(Default)]
+struct Rest {
+    /// Its beginning, while it lasts.
+    since: Option<Instant>,
+    /// The time until which the first request after a long one may replace an idle connection.
+    waking_until: Instant,
 }
 
 impl Server {
@@ -165,10 +172,14 @@ impl Server {
     /// Retries until it has a subscription. Returns `None` if the connection offers none.
     async fn subscribe(&self, client: ClientId, task: &Task) -> Option<Messages> {
         let channel = format!("{}server:{client}", self.settings.prefix);
-        let mut is_retry = self.flags.is_subscribed.swap(false, Relaxed);
         // It is routine that servers, proxies and this client close idle connections.
-        let is_waking = self.clock.now() < *guard(&self.flags.waking_until);
-        if is_retry && !is_waking && !self.flags.client_rests.load(Relaxed) {
+        let (rests, is_waking) = {
+            let mut rest = guard(&self.flags.rest);
+            let waking_until = core::mem::take(&mut rest.waking_until);
+            (rest.since.is_some(), self.clock.now() < waking_until)
+        };
+        let mut is_retry = self.flags.is_subscribed.swap(false, Relaxed) && !is_waking;
+        if is_retry && !rests {
             task.failed(self.clock.now(), "the connection was lost");
         }
         loop {
@@ -271,8 +282,11 @@ impl LockServer for Server {
     }
 
     fn set_resting(&self, client_rests: bool) {
-        self.flags.client_rests.store(client_rests, Relaxed);
-        *guard(&self.flags.waking_until) = self.clock.now() + RESUBSCRIBE;
+        let (mut rest, now) = (guard(&self.flags.rest), self.clock.now());
+        if rest.since.is_some_and(|since| now.since(since) > TIMEOUT) {
+            rest.waking_until = now + RESUBSCRIBE;
+        }
+        rest.since = client_rests.then_some(now);
         self.connection.set_resting(client_rests);
     }
 }

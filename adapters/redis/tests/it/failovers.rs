@@ -139,14 +139,15 @@ pub(crate) async fn restarts_of_replicas_and_sentinels_end_no_lock() {
         users.limiter.check("kim").await.unwrap();
     };
 
-    others.iter().for_each(|it| it.signal(Signal::KILL));
-    strict(&url).refuses("a majority").await;
-    other_lock().await;
     service.replica.signal(Signal::KILL);
     service.primary.shows("connected_slaves:0").await;
     other_lock().await;
-
     service.replica.restart().await;
+    service.primary.shows("state=online").await;
+
+    others.iter().for_each(|it| it.signal(Signal::KILL));
+    strict(&url).refuses("a majority").await;
+    other_lock().await;
     for sentinel in others.iter_mut().chain([&mut service.sentinel]) {
         sentinel.restart().await;
         other_lock().await;
@@ -154,8 +155,8 @@ pub(crate) async fn restarts_of_replicas_and_sentinels_end_no_lock() {
     assert!(users.held.remaining().is_ok() && !users.waiter.is_finished());
 }
 
-/// The replica and the Sentinels may be beyond a partition that has begun during the rest.
-pub(crate) async fn without_its_sentinels_a_rested_primary_needs_its_replicas() {
+/// The replica and the Sentinels may be beyond a partition, also if their connections are closed.
+pub(crate) async fn without_its_sentinels_a_primary_needs_a_replica() {
     let mut service = Service::start().await;
     let stale = stale_sentinel(&service.primary).await;
     let url = service.url_with(&[&stale, &service.sentinel]);
@@ -163,10 +164,10 @@ pub(crate) async fn without_its_sentinels_a_rested_primary_needs_its_replicas() 
     service.sentinel.signal(Signal::KILL);
     service.replica.signal(Signal::KILL);
     service.primary.shows("connected_slaves:0").await;
-    service.primary.run("HSET synod:server checked 0");
 
     let server = Direct::new(&url);
-    server.refuses("hears 0 of its 1 replicas").await;
+    until(async || server.take(owner(1, 0)).await.is_err()).await;
+    server.refuses("restore a majority of its Sentinels").await;
     service.sentinel.restart().await;
     until(async || server.take(owner(1, 0)).await.is_ok()).await;
 }
@@ -195,8 +196,14 @@ pub(crate) async fn clients_leave_an_old_primary_that_accepts_writes() {
     stale.signal(Signal::STOP);
     tokio::time::sleep(Duration::from_secs(3)).await;
     behind.refuses("a majority").await;
-    // After a rest, the first request asks the Sentinels.
-    rested.refuses("in quarantine").await;
+    // After a rest, the first request waits for the Sentinels, unless they take too long.
+    let began = std::time::Instant::now();
+    let first = rested.take(owner(1, 0)).await;
+    let is_late = began.elapsed() >= Duration::from_millis(500);
+    assert!(
+        is_late || format!("{first:?}").contains("in quarantine"),
+        "{first:?}"
+    );
 }
 
 pub(crate) async fn a_failover_ends_the_wait_for_a_stopped_primary() {

@@ -28,7 +28,7 @@ fn main() -> ExitCode {
         connections::only_a_client_that_holds_or_waits_sends_probes,
         failovers::holders_waiters_and_limiters_follow_a_sentinel,
         failovers::restarts_of_replicas_and_sentinels_end_no_lock,
-        failovers::without_its_sentinels_a_rested_primary_needs_its_replicas,
+        failovers::without_its_sentinels_a_primary_needs_a_replica,
         failovers::clients_leave_an_old_primary_that_accepts_writes,
         failovers::a_failover_ends_the_wait_for_a_stopped_primary,
         failovers::holders_waiters_and_limiters_follow_a_cluster,
