@@ -147,18 +147,19 @@ impl<D: Database, S> PostgresLocks<D, S> {
 
     /// Refuses a table that the default `search_path` has chosen, unless it is the oldest that the
     /// path offers to any role. All roles agree on that table, and a further one does not stop its
-    /// clients. Any other path is somebody's decision.
+    /// clients. Any other path is somebody's decision, unless it only appends to the default.
     async fn check_table(&self) -> Result<(), StoreError> {
         let sql = format!(
             r#"SELECT textsend(CASE oid WHEN {}::regclass::oid THEN '' ELSE relnamespace::regnamespace::text END)
-            FROM (SELECT $1::name WHERE replace(current_setting('search_path'), ' ', '') = '"$user",public') AS wanted (name),
+            FROM (SELECT $1::name WHERE replace(current_setting('search_path'), ' ', '') LIKE '"$user",public%') AS wanted (name),
             {NAMESAKES}"#,
             dollar_quote(&self.tables.locks),
         );
         let name = &self.tables.name;
         let schemas = self.fetch(&sql, &[Param::Text(name)]).await;
         let schemas = schemas.map_err(SqlError::of_read)?;
-        let rival = schemas.first().filter(|schema| !schema.is_empty());
+        let is_offered = schemas.iter().any(Vec::is_empty);
+        let rival = schemas.first().filter(|it| is_offered && !it.is_empty());
 
         let was_checked = self.session.is_table_checked.swap(rival.is_none(), Relaxed);
         if let Some(schema) = rival {

@@ -1,8 +1,5 @@
 //! Pools and transactions of sqlx.
 
-use alloc::sync::Arc;
-use core::sync::atomic::{AtomicBool, Ordering::Relaxed};
-
 use ::sqlx::pool::PoolConnection;
 use ::sqlx::postgres::PgListener;
 use ::sqlx::{Acquire as _, AssertSqlSafe, Connection as _, Error, PgConnection, PgPool, Postgres};
@@ -12,6 +9,7 @@ use futures::stream::{self, BoxStream, StreamExt as _};
 use synod_monitor::Task;
 use synod_time::connection::{PATIENCE, PROBE_INTERVAL};
 use synod_time::{Clock as _, TokioClock, timeout};
+use tokio::sync::watch;
 
 use crate::error::SqlError;
 use crate::fence::FenceError;
@@ -30,12 +28,12 @@ impl Database for PgPool {
         Some(Box::new(Private {
             pool: self.clone(),
             idle: Mutex::default(),
-            listener_rests: Arc::default(),
+            listener_rests: watch::Sender::new(false),
         }))
     }
 
     fn listen(&self, channel: &str) -> Option<BoxStream<'static, String>> {
-        listen(self, channel, Arc::default())
+        listen(self, channel, watch::channel(false).1)
     }
 }
 
@@ -44,7 +42,7 @@ struct Private {
     pool: PgPool,
     /// The connection is here only while it is sound, so a dropped or failed statement closes it.
     idle: Mutex<Option<PgConnection>>,
-    listener_rests: Arc<AtomicBool>,
+    listener_rests: watch::Sender<bool>,
 }
 
 #[async_trait]
@@ -64,11 +62,11 @@ impl Database for Private {
     }
 
     fn listen(&self, channel: &str) -> Option<BoxStream<'static, String>> {
-        listen(&self.pool, channel, Arc::clone(&self.listener_rests))
+        listen(&self.pool, channel, self.listener_rests.subscribe())
     }
 
     fn set_resting(&self, listener_rests: bool) {
-        self.listener_rests.store(listener_rests, Relaxed);
+        self.listener_rests.send_replace(listener_rests);
     }
 }
 
@@ -146,7 +144,7 @@ async fn fetch(
 fn listen(
     pool: &PgPool,
     channel: &str,
-    rests: Arc<AtomicBool>,
+    rests: watch::Receiver<bool>,
 ) -> Option<BoxStream<'static, String>> {
     tokio::runtime::Handle::try_current().ok()?;
     let options = pool.connect_options();
@@ -171,7 +169,7 @@ struct Subscription {
     pool: PgPool,
     channel: String,
     listener: Option<PgListener>,
-    rests: Arc<AtomicBool>,
+    rests: watch::Receiver<bool>,
     task: Task,
     clock: TokioClock,
 }
@@ -192,12 +190,12 @@ impl Subscription {
             let cause = match timeout(&self.clock, PROBE_INTERVAL, listener.try_recv()).await {
                 Ok(Ok(Some(notification))) => return notification.payload().into(),
                 Ok(Err(error)) => error.to_string(),
-                Err(_) if self.rests.load(Relaxed) => continue,
+                Err(_) if *self.rests.borrow() => continue,
                 Err(_) if is_alive(listener.acquire().await.ok()).await => continue,
                 Ok(Ok(None)) | Err(_) => "the connection was lost".into(),
             };
             self.listener = None;
-            if !self.rests.load(Relaxed) {
+            if !*self.rests.borrow() {
                 self.task.failed(self.clock.now(), cause);
             }
             self.await_use().await;
@@ -205,10 +203,8 @@ impl Subscription {
     }
 
     /// A server that scales to zero closes idle connections, and a new one would wake it.
-    async fn await_use(&self) {
-        while self.rests.load(Relaxed) {
-            tokio::time::sleep(PROBE_INTERVAL).await;
-        }
+    async fn await_use(&mut self) {
+        _ = self.rests.wait_for(|rests| !rests).await;
     }
 }
 

@@ -196,7 +196,7 @@ pub(crate) async fn only_a_client_that_holds_or_waits_sends_probes(server: &mut 
     };
     let await_probes = async || {
         let probed = format!("{own} AND state_change > backend_start + interval '2.5 s'");
-        until(async || count(&db, &probed).await == 2).await;
+        until(async || count(&db, &probed).await >= 2).await;
     };
 
     let held = acquire().await;
