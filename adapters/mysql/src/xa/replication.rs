@@ -41,8 +41,10 @@ pub(super) async fn filter_refusal(conn: &mut Conn) -> Result<Option<String>, Er
 
     let sql = format!(
         "SELECT DISTINCT table_schema, table_name FROM information_schema.COLUMNS
-        WHERE {} AND privileges RLIKE 'insert|update'",
-        schemas(conn)
+        WHERE {schemas} AND privileges RLIKE 'insert|update' AND (table_schema, table_name) IN (
+            SELECT table_schema, table_name FROM information_schema.TABLES WHERE {schemas} AND table_type <> 'VIEW')
+        LIMIT 1000000",
+        schemas = schemas(conn)
     );
     let tables = rows(conn, &sql).await?;
     Ok(tables.iter().find_map(|row| {
@@ -76,13 +78,15 @@ async fn filters(conn: &mut Conn) -> Result<Vec<Filter>, Error> {
 
 impl Filter {
     fn drops(&self, database: &str, table: &str, all: &[Self]) -> bool {
-        if self.name.contains("_ignore_") {
-            return self.names(database, table);
-        }
-        // Either of the two lists of wanted tables suffices.
-        let kind = |filter: &Self| filter.name.replace("wild_", "");
-        let keeps = |other: &Self| kind(other) == kind(self) && other.names(database, table);
-        self.name.contains("_do_") && !all.iter().any(keeps)
+        // The server takes the first match in the order do, ignore, wild_do and wild_ignore.
+        let wanted = self.name.replace("_ignore_", "_do_").replace("wild_", "");
+        let is_exact_ignore = self.name == "replicate_ignore_table";
+        let keeps = |other: &Self| {
+            let is_wild = !is_exact_ignore && other.name.replace("wild_", "") == wanted;
+            (other.name == wanted || is_wild) && other.names(database, table)
+        };
+        let is_ignored = self.name.contains("_ignore_") && self.names(database, table);
+        (is_ignored || self.name.contains("_do_")) && !all.iter().any(keeps)
     }
 
     fn names(&self, database: &str, table: &str) -> bool {
@@ -143,6 +147,20 @@ mod tests {
             (&[("replicate_wild_ignore_table", r"my\_%.st_ck")], true),
             (&[("replicate_wild_ignore_table", r"%.st\_ck")], false),
             (&[("replicate_wild_do_table", "my%.%")], false),
+            (
+                &[
+                    ("replicate_wild_do_table", "my%.%"),
+                    ("replicate_wild_ignore_table", "%.%"),
+                ],
+                false,
+            ),
+            (
+                &[
+                    ("replicate_wild_do_table", "my%.%"),
+                    ("replicate_ignore_table", "my_shop.stock"),
+                ],
+                true,
+            ),
             (
                 &[
                     ("replicate_do_table", "a.b"),
