@@ -44,17 +44,18 @@ impl Origin {
         self.version == other.version && self.size_bytes > other.size_bytes
     }
 
-    /// Returns whether this database began with less than `cluster`.
+    /// Returns whether this database may lack content with which the cluster began. A page of a
+    /// file can hold a small import, so an equal size proves nothing.
     pub(super) fn falls_short(self, cluster: Self) -> bool {
-        self.digest != cluster.digest && cluster.exceeds(self)
+        self.digest != cluster.digest && !self.exceeds(cluster)
     }
 
     /// Returns whether this database began with more than the cluster, so that no donor has it.
     pub(super) fn is_unique(self, cluster: Self) -> bool {
-        cluster.falls_short(self)
+        self.digest != cluster.digest && self.exceeds(cluster)
     }
 
-    /// Refuses to repair the origin of the cluster by a donor that began with less. Otherwise the
+    /// Refuses to repair the origin of the cluster by a donor that began without it. Otherwise the
     /// content may be a schema, and the result is a warning.
     pub(super) fn check_donor(
         self,

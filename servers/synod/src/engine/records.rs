@@ -7,7 +7,7 @@
 //! | `v` | the version of the cluster |
 //! | `o` | the origin of this database, until other nodes are known to have its content |
 //! | `O` | the origin of the cluster |
-//! | `l` | none: this state began with less than the origin of the cluster |
+//! | `l` | none: this state began without the origin of the cluster |
 //! | `t`, name | the time of a timer |
 //! | `d`, time, name | the command of that timer |
 //! | `f`, index | a command and its response in the feed |
@@ -65,8 +65,9 @@ impl Records {
         }
     }
 
+    /// Returns whether this state is known to lack the origin. Version 0.1.2 has not recorded that.
     pub(super) fn falls_short_of_origin(&self) -> bool {
-        self.all.contains_key(&b"l"[..])
+        self.all.contains_key(&b"l"[..]) || self.origins_are(Origin::falls_short)
     }
 
     /// Returns the origins of this database and of the cluster.

@@ -117,6 +117,11 @@ async fn a_founder_with_more_than_the_schema_runs_and_refuses_a_repair() {
 
 #[tokio::test]
 async fn a_majority_with_only_the_schema_does_not_repair_the_origin_away() {
+    // The second one is as large as the import.
+    join_all(["schema", "schema _"].map(origin_outlasts)).await;
+}
+
+async fn origin_outlasts(schema: &str) {
     let cluster = MemoryCluster::new(1);
     let admin = cluster.client().build_admin().unwrap();
     let node = |id| cluster.node(id).verify_every(None);
@@ -128,7 +133,7 @@ async fn a_majority_with_only_the_schema_does_not_repair_the_origin_away() {
 
     let mut others = Vec::new();
     for id in [2, 3] {
-        others.push(start(node(id), &filled("schema")).await);
+        others.push(start(node(id), &filled(schema)).await);
         admin.add_voter(id, &cluster.address(id)).await.unwrap();
     }
     all_ready(&others).await;
