@@ -92,7 +92,7 @@ local function check_replicas(replication, rule)
   end
   if stops then
     local remedy = rule == 'unnamed' and 'restore a majority of its Sentinels'
-      or format('if they are gone for good, run HDEL %s replicas', server_key)
+      or format('if they are gone for good and INFO no longer lists them, run HDEL %s replicas', server_key)
     error(format('NOREPLICAS it hears %d of its %d replicas, so another may be the primary: restore them, '
       .. 'set `allow_lone_primary`, or %s', heard, count, remedy), 0)
   end

@@ -179,13 +179,31 @@ async fn a_node_reports_a_peer_of_another_cluster_and_one_with_another_layout() 
     b.set_members(members(&[("b", &b), ("c", &c)]));
     until(async || capture.count("recovered") > 0).await;
 
-    // `b` has nothing to fill, but its member has another list. For `c`, `b` is not a member.
+    // For `c`, `b` is not a member, and may keep its list.
     b.ready(LIMIT).await.unwrap();
     c.set_members(members(&[("c", &c)]));
     until(async || !status(&b).await.disagreeing.is_empty()).await;
-    // A rollout restarts the next node only when the last one is ready.
-    b.ready(LIMIT).await.unwrap();
     c.ready(LIMIT).await.unwrap();
+}
+
+/// A rollout changes the next node only when the last one is ready.
+#[tokio::test]
+async fn a_new_node_is_ready_before_the_others_have_its_list() {
+    let root = tempdir().unwrap();
+    let start = async |name| single(name).start(root.path().join(name)).await.unwrap();
+    let (a, b, c) = (start("a").await, start("b").await, start("c").await);
+    let old = members(&[("a", &a), ("b", &b)]);
+    for node in [&a, &b] {
+        node.set_members(old.clone());
+    }
+    let new = members(&[("a", &a), ("b", &b), ("c", &c)]);
+    c.set_members(new.clone());
+    until(async || status(&c).await.disagreeing.len() == 2).await;
+
+    for node in [&c, &a, &b] {
+        node.set_members(new.clone());
+        node.ready(LIMIT).await.unwrap();
+    }
 }
 
 #[tokio::test]

@@ -113,27 +113,6 @@ fn many_watchers_stay_within_the_memory_for_clients() {
     under_memory_cap(64, || crowd(&watch().repeat(200)));
 }
 
-#[tokio::test]
-async fn the_default_limit_ends_no_watches() {
-    let site = Site::new(1);
-    let _running = start(&site, site.node(1)).await;
-    // These would count 240 MiB. The answer to the query shows that the server has read them.
-    let requests = [&watch().repeat(2000), &query(1, ReadLevel::Stale)[..]].concat();
-    let mut streams = Vec::new();
-    for _ in 0..30 {
-        let mut stream = send(&site, &requests).await;
-        soon(stream.read_exact(&mut [0])).await.unwrap();
-        streams.push(stream);
-    }
-    for stream in &mut streams {
-        stream
-            .write_all(&query(2000, ReadLevel::Stale))
-            .await
-            .unwrap();
-        soon(stream.read_exact(&mut [0; 2000])).await.unwrap();
-    }
-}
-
 #[test]
 fn many_slow_senders_stay_within_the_memory_for_clients() {
     let mut part = vec![0; 40 << 10];

@@ -178,6 +178,19 @@ async fn many_small_requests_count_and_pause_only_their_connection() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn watches_count_only_towards_a_limit_that_was_set() {
+    let (budgets, runtime) = (Budgets::default(), Runtime::current().unwrap());
+    for counts in [false, true] {
+        let mut account = Account::new(&budgets, &runtime);
+        account.counts_watches = counts;
+        let mut framed = pipeline(100, 10, SMALL);
+        let tickets = take_all(&mut account, &mut framed).await;
+        assert_eq!(tickets.len(), 100);
+        assert_eq!(account.held(&framed) > 100 * 2 * FUTURE, counts);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_shed_answer_does_not_look_unchanged_to_a_watch() {
     let budgets = Budgets::default();
     let runtime = Runtime::current().unwrap();
