@@ -40,12 +40,16 @@ def changed(source: str, kind: str, entry: dict[str, str]) -> str:
         raise ValueError(f"`{REASONS[kind]}` must give the reason")
 
     old, new = entry["was"], entry["now"]
-    if source.count(old) != 1:
-        raise ValueError(f"`was` must occur once, and occurs {source.count(old)} times: {old}")
+    scope = source
+    if "test" in entry:
+        function = re.search(rf"\bfn {re.escape(entry['test'])}\(.*?^}}", source, re.MULTILINE | re.DOTALL)
+        scope = function[0] if function else ""
+    if scope.count(old) != 1:
+        raise ValueError(f"`was` must occur once, and occurs {scope.count(old)} times: {old}")
     if len(EXIT.findall(new)) > len(EXIT.findall(old)):
         raise ValueError(f"the rest of the test must still run: {new}")
     if kind == "assertion" and (";" in old.rstrip().removesuffix(";") or len(ASSERTION.findall(old)) > 1):
         raise ValueError(f"`was` must be one statement, or a part of one: {old}")
     if kind == "race" and len(ASSERTION.findall(new)) < len(ASSERTION.findall(old)):
         raise ValueError(f"`now` must keep each assertion: {new}")
-    return source.replace(old, new)
+    return source.replace(scope, scope.replace(old, new))

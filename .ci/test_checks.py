@@ -38,6 +38,12 @@ class Exceptions(unittest.TestCase):
         changed = self.changed("assertion", "assert!(a);", "assert!(!a);")
         self.assertEqual(changed, "start(); assert!(!a); assert!(b); stop(); stop();")
 
+    def test_an_exception_may_name_its_test(self) -> None:
+        source = "fn a() {\n    assert!(x);\n}\nfn b() {\n    assert!(x);\n}\n"
+        entry = {"test": "b", "was": "assert!(x);", "now": "assert!(y);", "corrected": "a reason"}
+        changed = released_exceptions.changed(source, "assertion", entry)
+        self.assertEqual(changed, "fn a() {\n    assert!(x);\n}\nfn b() {\n    assert!(y);\n}\n")
+
     def test_a_wider_exception_is_refused(self) -> None:
         for rule, entry in [
             ("one statement", ("assertion", "assert!(a); assert!(b);", "")),
