@@ -44,10 +44,10 @@ impl Origin {
         self.version == other.version && self.size_bytes > other.size_bytes
     }
 
-    /// Returns whether this database may lack content with which the cluster began. A page of a
-    /// file can hold a small import, so an equal size proves nothing.
-    pub(super) fn falls_short(self, cluster: Self) -> bool {
-        self.digest != cluster.digest && !self.exceeds(cluster)
+    /// Returns whether this database may lack content with which the cluster began. Its size proves
+    /// nothing: a file with only a schema can be larger than one with a small import.
+    pub(super) const fn falls_short(self, cluster: Self) -> bool {
+        self.digest != cluster.digest
     }
 
     /// Returns whether this database began with more than the cluster, so that no donor has it.

@@ -117,8 +117,8 @@ async fn a_founder_with_more_than_the_schema_runs_and_refuses_a_repair() {
 
 #[tokio::test]
 async fn a_majority_with_only_the_schema_does_not_repair_the_origin_away() {
-    // The second one is as large as the import.
-    join_all(["schema", "schema _"].map(origin_outlasts)).await;
+    // A schema may be as large as the import, or larger.
+    join_all(["schema", "schema _", "schema __"].map(origin_outlasts)).await;
 }
 
 async fn origin_outlasts(schema: &str) {
