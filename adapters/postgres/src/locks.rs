@@ -33,7 +33,7 @@ const NOT_DURABLE: &str = "a crash would repeat tokens, because PostgreSQL has f
     turn fsync on and run ALTER TABLE … SET LOGGED, or use `best_effort()` or `assume_durable()`";
 
 const AMBIGUOUS: &str = "the default search_path leads roles to different tables of this name, so two could hold the same lock: \
-    give `LockTables::new` the table with its schema, or set the search_path";
+    give `LockTables::new` the table with its schema, or set a search_path that does not begin as the default does";
 
 /// A [`Store`] in a table, for [`synod_lock::open`] and ids, or from `XaLogTable`. Leases expire by the clock
 /// of the database.
@@ -151,7 +151,7 @@ impl<D: Database, S> PostgresLocks<D, S> {
     async fn check_table(&self) -> Result<(), StoreError> {
         let sql = format!(
             r#"SELECT textsend(CASE oid WHEN {}::regclass::oid THEN '' ELSE relnamespace::regnamespace::text END)
-            FROM (SELECT $1::name WHERE replace(current_setting('search_path'), ' ', '') LIKE '"$user",public%') AS wanted (name),
+            FROM (SELECT $1::name WHERE replace(current_setting('search_path'), ' ', '') || ',' LIKE '"$user",public,%') AS wanted (name),
             {NAMESAKES}"#,
             dollar_quote(&self.tables.locks),
         );

@@ -16,8 +16,8 @@ pub(crate) const NAMESAKES: &str = include_str!("locks/namesakes.sql");
 
 /// The tables of locks and of fences. Default: `synod_locks` and `synod_fences` on the `search_path`.
 ///
-/// The default `search_path` can lead roles to different tables of one name. On that path, only the
-/// oldest of these tables grants locks.
+/// The default `search_path` can lead roles to different tables of one name. On a path that begins
+/// as it does, only the oldest of these tables grants locks.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct LockTables {
     /// The name of the table of locks, without quotes.

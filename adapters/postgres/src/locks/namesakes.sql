@@ -8,5 +8,5 @@ pg_class WHERE relname = wanted.name AND relkind = 'r'
         WHERE nspname = 'public' OR rolname IS NOT NULL AND NOT EXISTS (
             SELECT FROM pg_db_role_setting LEFT JOIN pg_database ON pg_database.oid = setdatabase, unnest(setconfig) AS setting
             WHERE setrole = namesake.oid AND coalesce(datname = current_database(), true)
-                AND setting LIKE 'search_path=%' AND replace(setting, ' ', '') NOT LIKE 'search_path="$user",public%'))
+                AND setting LIKE 'search_path=%' AND replace(setting, ' ', '') || ',' NOT LIKE 'search_path="$user",public,%'))
 ORDER BY (SELECT obj_description(oid, 'pg_trigger') FROM pg_trigger WHERE tgrelid = pg_class.oid AND tgname = 'synod_export'), oid

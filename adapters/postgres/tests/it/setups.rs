@@ -261,7 +261,7 @@ pub(crate) async fn two_schemas_have_one_holder_also_after_a_dump_is_restored(
     assert_unusable(later.clone(), "does not lead to public.synod_locks").await;
     let extended =
         store(config(server).options(r#"-c role=other -c search_path="$user",public,gis"#));
-    assert_unusable(extended, "set the search_path").await;
+    assert_unusable(extended, "set a search_path").await;
     execute(server, "DROP PROCEDURE other.synod_locks, synod_locks").await;
     assert_unusable(later.clone(), "LockTables::new").await;
     // Ids would repeat in another table, so they stay.

@@ -284,7 +284,8 @@ impl LockServer for Server {
     fn set_resting(&self, client_rests: bool) {
         let (mut rest, now) = (guard(&self.flags.rest), self.clock.now());
         if rest.since.is_some_and(|since| now.since(since) > TIMEOUT) {
-            rest.waking_until = now + RESUBSCRIBE;
+            // The request may first wait for the Sentinels.
+            rest.waking_until = now + 2 * RESUBSCRIBE;
         }
         rest.since = client_rests.then_some(now);
         self.connection.set_resting(client_rests);
