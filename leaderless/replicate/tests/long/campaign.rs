@@ -30,7 +30,9 @@ const RARE: &[(&str, u64)] = &[
     ("writes with an unknown outcome", 1_000),
 ];
 
-const KEPT: &str = "9907955539724264036 # a crash leaves a gap, and with it a tombstone";
+const KEPT: &str = "
+    9907955539724264036 # a crash leaves a gap, and with it a tombstone
+    9314709408552150431 # the only replica goes back to a value that a context omits";
 
 #[test]
 fn no_seed_breaks_a_promise() {

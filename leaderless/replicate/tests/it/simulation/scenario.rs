@@ -266,6 +266,10 @@ impl Scenario<Replicas> for Cluster {
     fn on_disk_lost(&mut self, context: &mut Context<'_>, _: usize) {
         let now = context.moment();
         self.ledger.losses.push(now);
+        // A context omits the values that all replicas have replaced. Those return if all disks go back.
+        if self.ledger.losses.len() >= self.setup.quorums.copies.count() {
+            self.clients.iter_mut().for_each(|it| it.contexts.clear());
+        }
         for node in 0..context.size() {
             let stored = context.stored(node).image.0.borrow().clone();
             let config = self.config(context, node, 0);
