@@ -116,8 +116,9 @@ async fn a_change_of_the_learners_waits_until_a_quorum_of_zab_has_caught_up() {
     let peers = String::from_iter((1..=3).map(|id| format!("{id}={},", site.address(id))));
     let start = |(id, gate)| {
         let node = site.node(id).peers(&peers).protocol(Protocol::Zab);
-        // An election would need the disk that this test holds.
-        let node = node.zab(|zab| zab.sync_limit(4 * PATIENCE));
+        // An election would need the disk that this test holds. But a first one that splits the
+        // voters lasts for this limit, which must therefore be shorter than the wait for the founding.
+        let node = node.zab(|zab| zab.sync_limit(PATIENCE / 2));
         serve(gated(node.found(true), gate, |_| true))
     };
     let servers = futures::future::join_all((1..).zip(&gates).map(start)).await;
