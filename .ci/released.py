@@ -95,8 +95,8 @@ def test_programs(tree: Path) -> set[str]:
 
 
 def build_service(tree: Path) -> bool:
-    # With an example, foreign crates have the features of the tests, and are built already.
-    return cargo(tree, tree, "build", "--bin=synod-kv", "--example=outage")
+    # With an example, foreign crates have the features of the tests, and are built already. The releases have this one.
+    return cargo(tree, tree, "build", "--bin=synod-kv", "--example=own_store")
 
 
 def check_examples(tree: Path) -> bool:
