@@ -147,7 +147,7 @@ impl<D: Database, S> PostgresLocks<D, S> {
 
     /// Refuses a table that the default `search_path` has chosen, unless it is the oldest that the
     /// path offers to any role. All roles agree on that table, and a further one does not stop its
-    /// clients. Any other path is somebody's decision, unless it only appends to the default.
+    /// clients. Any other path is the user's choice, unless it only appends to the default.
     async fn check_table(&self) -> Result<(), StoreError> {
         let sql = format!(
             r#"SELECT textsend(CASE oid WHEN {}::regclass::oid THEN '' ELSE relnamespace::regnamespace::text END)

@@ -68,6 +68,7 @@ impl Node {
     /// replaced, as after a rest.
     pub(super) fn unanswered(&self) -> Option<Instant> {
         let state = guard(&self.state);
+        // A failure shortens `expires` to at most `PATIENCE`, so a later one means an open attempt.
         let is_dialing = state.attempts == 1
             && state.expires > Some(state.opened + PATIENCE)
             && state.opened.elapsed() < PATIENCE / 2;

@@ -78,12 +78,12 @@ pub(super) struct Flags {
     rest: Mutex<Rest>,
 }
 
-/// The last rest of the client.
+/// The last period in which the client neither held nor awaited a lock.
 #[derive(Default)]
 struct Rest {
-    /// Its beginning, while it lasts.
+    /// The start of that period, or `None` once it has ended.
     since: Option<Instant>,
-    /// The time until which the first request after a long one may replace an idle connection.
+    /// The time until which the first request after a long rest may replace an idle connection.
     waking_until: Instant,
 }
 
