@@ -100,12 +100,6 @@ impl Leader {
             return Ok(());
         }
         let common = node.replica.log.agreement(&history.ends);
-        let has_more = history.more && !history.ends.is_empty();
-        if common.is_none() && !has_more && node.replica.pipeline.snapshot().is_none() {
-            // A leader without a snapshot has the whole log, and all logs have the same beginning.
-            node.replica.drop_message();
-            return Ok(());
-        }
         // A leader that itself holds back a change of the voters has announced it, and waits until a quorum of the new
         // voters knows. The learner's commit index says nothing new then.
         let changes_voters = node.voters_under_way().is_some();
@@ -116,22 +110,31 @@ impl Leader {
             // may be the only ones left.
             return Err("the voters have changed without its knowledge");
         }
-        if let Some(current) = history.current {
-            // Safety rests on this check: no voter of the quorum has a longer history than the leader, so the leader
-            // has all committed entries (Zab §III, step l.1.2). The election only makes that likely.
-            let disabled_by = [
-                planted!(node, ElectionIgnoresEpoch),
-                planted!(node, ElectionByIdOnly),
-            ];
-            // Observers do not count. One that was a voter earlier may have entries that were never committed.
-            let counts = node.counts(from) && self.phase == Phase::Discovery;
-            let is_longer = counts
-                && (current, history.last) > self.history_end
-                && !disabled_by.contains(&true);
-            if is_longer && !node.is_longer(from) {
-                node.note_longer(from);
-                return Err("a follower has a longer history");
-            }
+
+        // Safety rests on this check: no voter of the quorum has a longer history than the leader, so the leader has all
+        // committed entries (Zab §III, step l.1.2). The election only makes that likely.
+        let disabled_by = [
+            planted!(node, ElectionIgnoresEpoch),
+            planted!(node, ElectionByIdOnly),
+        ];
+        // Observers do not count. One that was a voter earlier may have entries that were never committed.
+        let counts = node.counts(from) && self.phase == Phase::Discovery;
+        let ends_later = |current| (current, history.last) > self.history_end;
+        let is_longer =
+            counts && history.current.is_some_and(ends_later) && !disabled_by.contains(&true);
+        if is_longer && !node.is_longer(from) {
+            node.note_longer(from);
+            return Err("a follower has a longer history");
+        }
+
+        let has_more = history.more && !history.ends.is_empty();
+        if common.is_none() && !has_more && node.replica.pipeline.snapshot().is_none() {
+            // The learner has compacted entries that this leader lacks, or has made its history up. Neither entries nor
+            // a snapshot can bring it to the leader's log.
+            node.replica.drop_message();
+            return Ok(());
+        }
+        if history.current.is_some() {
             // A voter that is known to have a longer history does not count. A quorum of others has elected this node.
             learner.promised = !is_longer;
         }

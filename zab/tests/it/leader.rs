@@ -110,6 +110,17 @@ fn only_voters_of_the_accepting_quorum_must_not_have_a_longer_history() {
     assert!(sent.contains(&(1, Body::Diff { session, to })));
 }
 
+/// The leader has no snapshot, and the follower has compacted all that the two logs had in common.
+#[test]
+fn a_leader_resigns_for_a_longer_history_that_begins_after_its_own_end() {
+    let mut solo = Solo::new(3, 3);
+    solo.win();
+    solo.tell(2, join(1, 4));
+    solo.take();
+    solo.say(2, history(Session(1), 5, &[at(9, 4, 0), at(7, 4, 0)]));
+    assert!(left(&solo.take(), 2));
+}
+
 #[test]
 fn a_history_counts_once_and_for_the_proposed_epoch_only() {
     let mut solo = Solo::new(3, 3);

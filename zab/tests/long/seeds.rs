@@ -31,8 +31,10 @@ fn no_transfer_breaks_zab() {
 
 #[test]
 fn lost_disks_are_replaced_while_the_voters_change() {
-    // A later voter accepted an empty disk while configurations named no storages.
-    seeds::campaign(60, "16666704233723767720")
+    let kept = "
+        16666704233723767720 # a later voter accepted an empty disk while configurations named no storages
+        11648850662175701164 # a leader with an empty disk ignored a longer history that was compacted";
+    seeds::campaign(60, kept)
         .replay_with("SYNOD_SEED={seed} cargo long-tests -p synod-zab lost_disks")
         .run(&Cluster::losing_disks().simulation())
         .assert_reached(&[
