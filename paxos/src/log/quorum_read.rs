@@ -215,6 +215,10 @@ impl QuorumReads {
         if planted!(node, QuorumReadDoesNotWait) {
             index = index.min(node.chosen());
         }
+        // Reads that already wait keep their time, or a steady flow of reads would postpone the rinse forever.
+        if self.open.is_empty() {
+            self.rinse_at = None;
+        }
         let mut groups = Vec::new();
         while let Some(later) = self
             .open
@@ -225,9 +229,6 @@ impl QuorumReads {
         groups.extend(asked.groups);
         self.ahead = ahead;
         self.fetched = None;
-        if self.open.is_empty() {
-            self.rinse_at = None;
-        }
         if !groups.is_empty() {
             self.open.push_back(Open {
                 index,

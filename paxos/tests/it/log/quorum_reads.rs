@@ -225,6 +225,16 @@ fn a_slot_that_stays_open_is_filled() {
     assert_eq!(filled.outcome(ticket), "read i7");
 }
 
+#[test]
+fn further_reads_do_not_postpone_the_request_to_fill_a_slot() {
+    let mut solo = following(3, ON);
+    read_at(&mut solo, 7, 1);
+    solo.wait(ms(30));
+    read_at(&mut solo, 7, 1);
+    solo.wait(ms(20));
+    assert!(solo.take().contains(&(2, Body::Fill { through: i(7) })));
+}
+
 /// If a later round returns a higher slot, earlier reads do not wait for it.
 #[test]
 fn each_read_waits_for_its_own_slot() {
