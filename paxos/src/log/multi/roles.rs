@@ -78,6 +78,12 @@ impl MultiPaxos {
         let ballot = self.election.next_ballot(&self.node);
         self.step_down();
         let node = &mut self.node;
+        if ballot.round > Ballot::LAST_ROUND {
+            // A promise of this ballot would make the storage unreadable.
+            let evidence =
+                alloc::format!("{ballot} is beyond the last round, which a peer has named");
+            return node.replica.fail_stop("a round is at most 2^62", evidence);
+        }
         node.replica.abandon_forwards();
         node.replica.leader = None;
         node.promise(ballot);

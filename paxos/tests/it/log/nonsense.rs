@@ -224,6 +224,22 @@ fn other_voters_of_the_same_epoch_stop_a_node() {
     assert_eq!(solo.stopped(), Some("all founders name the same voters"));
 }
 
+#[test]
+fn a_node_without_a_further_round_stops_and_can_start_again() {
+    let mut solo = Solo::new(1, 1);
+    solo.tell(
+        2,
+        b(Ballot::LAST_ROUND, 2),
+        accept(votes(1, b(Ballot::LAST_ROUND, 2), &["x"]), 0, 1),
+    );
+    for _ in 0..9 {
+        solo.wake_if_any();
+        solo.settle();
+    }
+    assert_eq!(solo.stopped(), Some("a round is at most 2^62"));
+    assert_eq!(solo.restarted(1).status().era, Ballot::LAST_ROUND);
+}
+
 /// A leader finds a stop-sign in phase 1. It accepts no proposals after it, because the following
 /// entries belong to the voters that the stop-sign names.
 #[test]
