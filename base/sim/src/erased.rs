@@ -263,6 +263,7 @@ trait Hidden: Sync {
     fn needs_order(&self) -> bool;
     fn budget(&self, voters: usize) -> Budget;
     fn notices_older_copies(&self) -> bool;
+    fn introduces(&self, message: &AnyMessage) -> bool;
     fn adjust_plan(&self, plan: &mut Plan);
     fn bounds(&self, plan: &Plan) -> Bounds;
     fn device(&self, id: NodeId, seed: u64) -> Option<Box<dyn Device>>;
@@ -295,6 +296,10 @@ impl<S: LogUnderTest> Hidden for S {
 
     fn notices_older_copies(&self) -> bool {
         SystemUnderTest::notices_older_copies(self)
+    }
+
+    fn introduces(&self, message: &AnyMessage) -> bool {
+        SystemUnderTest::introduces(self, Payload::of(message))
     }
 
     fn adjust_plan(&self, plan: &mut Plan) {
@@ -363,6 +368,10 @@ impl<'a> SystemUnderTest for AnySubject<'a> {
 
     fn notices_older_copies(&self) -> bool {
         self.subject.notices_older_copies()
+    }
+
+    fn introduces(&self, message: &AnyMessage) -> bool {
+        self.subject.introduces(message)
     }
 
     fn adjust_plan(&self, plan: &mut Plan) {

@@ -92,6 +92,14 @@ pub trait SystemUnderTest: Sync {
         false
     }
 
+    /// Returns whether the receiver of this message records the sender's storage and its start. A
+    /// founder's disk is lost or replaced only after all other founders have done so.
+    #[doc(hidden)]
+    fn introduces(&self, message: &Message<Self>) -> bool {
+        let _ = message;
+        true
+    }
+
     /// Changes the plan that a seed has drawn, to direct a campaign at faults that seldom meet by
     /// chance. The result must depend on the plan alone. See [`Plan::focus_on`] and
     /// [`Plan::lose_disks_while_voters_change`].

@@ -182,9 +182,12 @@ impl<S: SystemUnderTest, C: Scenario<S>> World<'_, S, C> {
         };
         note!(stage, Who::Node(to), what, "{:?}", envelope.message);
         let now = stage.local(to);
+        let introduces = stage.kernel.subject.introduces(&envelope.message);
         if let Some(machine) = stage.machine_mut(to) {
             machine.step(now, envelope);
-            stage.disks.meets(to, from);
+            if introduces {
+                stage.disks.meets(to, from);
+            }
             self.stirred(to);
         }
     }

@@ -98,6 +98,10 @@ impl SystemUnderTest for Cluster {
         true
     }
 
+    fn introduces(&self, message: &Message) -> bool {
+        message.body.to_introduction().is_some()
+    }
+
     fn budget(&self, voters: usize) -> Budget {
         settings::budget(voters)
     }

@@ -17,7 +17,7 @@ impl<S: SystemUnderTest, I> Disks<S, I> {
         self.drives[i].copy = (earlier > 0).then(|| self.stored[i].image.clone());
     }
 
-    /// Notes that a message of `from` has arrived. A node that meets a peer for the first time
+    /// Notes that `from` has introduced itself. A node that meets a peer for the first time
     /// stores the peer's identity with its next write.
     pub(in crate::world) fn meets(&mut self, node: usize, from: usize) {
         let drive = &mut self.drives[node];
