@@ -32,7 +32,9 @@ const RARE: &[(&str, u64)] = &[
 
 const KEPT: &str = "
     9907955539724264036 # a crash leaves a gap, and with it a tombstone
-    9314709408552150431 # the only replica goes back to a value that a context omits";
+    9314709408552150431 # the only replica goes back to a value that a context omits
+    14473699552321188943 # an older copy that is in every write quorum was cut off from its peers
+    9616083519136310433 # the link to the replica that begins a write is slow";
 
 #[test]
 fn no_seed_breaks_a_promise() {

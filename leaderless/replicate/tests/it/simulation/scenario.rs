@@ -210,7 +210,7 @@ impl Scenario<Replicas> for Cluster {
         match (self.nodes[node].open.remove(ticket), event) {
             (Some(Open::Request { client, id }), Event::Done { result, token, .. }) => {
                 self.clients[client].token = token;
-                self.check_availability(context, client, id, result.as_ref().err());
+                self.check_availability(context, (client, node), id, result.as_ref().err());
                 self.on_answer(context, client, id, result);
             }
             (Some(Open::Place), Event::Status { .. }) => {}
@@ -224,8 +224,7 @@ impl Scenario<Replicas> for Cluster {
             context.stored(node).shadow.0.replace(backup.disk);
             if self.setup.faults == Faults::Rollback {
                 self.on_disk_lost(context, node);
-                let silent = context.stream(3).below(context.size() as u64 + 1);
-                context.partition_for(&[silent as usize], 3_000 * MILLI);
+                self.silence_a_node(context, node);
             }
             // A clock never goes back. If it would, the node starts from the disk alone.
             if let Some((replica, _)) = backup.memory.filter(|(_, at)| *at < context.local(node)) {

@@ -62,7 +62,7 @@ impl Cluster {
     pub(super) fn check_availability(
         &self,
         context: &mut Context<'_>,
-        client: usize,
+        (client, coordinator): (usize, usize),
         id: OpId,
         error: Option<&Error>,
     ) {
@@ -71,11 +71,14 @@ impl Cluster {
         };
         let op = self.ledger.history.get(id).op();
         let count = self.setup.quorums.copies.count();
-        let healthy = (0..context.size()).filter(|node| {
-            let is_replica = |it: &Layout| {
-                it.preference(&self.keys[op.key])[..count].contains(&context.id(*node))
+        let is_replica = |node: usize| {
+            let has = |it: &Layout| {
+                it.preference(&self.keys[op.key])[..count].contains(&context.id(node))
             };
-            self.layouts[settled..].iter().all(is_replica)
+            self.layouts[settled..].iter().all(has)
+        };
+        let healthy = (0..context.size()).filter(|node| {
+            is_replica(*node)
                 && self.nodes[*node].away_until < began
                 && self.nodes[*node].hung_until < began
         });
@@ -86,11 +89,14 @@ impl Cluster {
         if healthy < needed_replicas(&self.setup, op, all_answer) {
             return;
         }
+        // One replica begins a write, and no other may take its place. The link to it may be the slow one.
+        let may_be_late = slow > 0 && op.action != levels::Action::Read && !is_replica(coordinator);
         if healthy < count {
             context.mark("requests that must succeed beside a faulty replica");
         }
         let took = context.now() - began;
-        let is_served = took <= BOUND && matches!(error, None | Some(Error::Exceeded(_)));
+        let is_served =
+            (took <= BOUND || may_be_late) && matches!(error, None | Some(Error::Exceeded(_)));
         context.ensure(is_served, "a healthy quorum serves in time", || {
             format!("{id} {op:?}: {error:?} after {took} ns\n{:?}", self.setup)
         });
@@ -114,6 +120,18 @@ impl Cluster {
         context.note(Who::Node(node), What::Fault, || "is copied".into());
         let age = context.rng_of(node).within(4_000 * MILLI, 8_000 * MILLI);
         context.later(age, Item::RollBack(node, backup));
+    }
+
+    /// Isolates one node, or none, while `restored` starts from an older copy.
+    pub(super) fn silence_a_node(&self, context: &mut Context<'_>, restored: usize) {
+        let silent = context.stream(3).below(context.size() as u64 + 1) as usize;
+        // A replica that is in every write quorum waits for no peer. If it meets none, it passes for a restart.
+        let count = self.setup.quorums.copies.count();
+        let waits_for_no_peer = count > 1 && self.setup.quorums.enough[0] == count;
+        let meets_no_peer = silent == restored || context.size() == 2;
+        if !(waits_for_no_peer && meets_no_peer) {
+            context.partition_for(&[silent], 3_000 * MILLI);
+        }
     }
 
     /// Continues the copy of a machine. It may take requests before it finds its links broken.
