@@ -2,13 +2,13 @@
 //! has each message in hex.
 
 use synod_core::codec::formats::read_answer;
-use synod_core::replication::{AppliedReports, Standing};
 
-use crate::message::{Append, Body, Message, SnapshotChunk};
+use crate::message::{Append, SnapshotChunk};
+use crate::wire::{Body, Message};
 
 synod_core::codec! {
     struct Message { generation, term, body },
-        since_protocol = |message| since_protocol(&message.body);
+        since_protocol = |message| message.body.since_protocol();
 
     enum Body: "raft message" {
         1 => Vote { pre, last },
@@ -23,20 +23,8 @@ synod_core::codec! {
         10 => Read { life, ticket },
         11 => ReadAt { life, ticket, index as read_answer },
         12 => Stranger { known },
-    }, since_protocol = since_protocol;
+    }, since_protocol = Body::since_protocol;
 
     struct Append { before, entries, commit, round };
     struct SnapshotChunk as ChunkFormat { meta, offset, chunk, round };
-}
-
-fn since_protocol(body: &Body) -> u16 {
-    if body.to_reserved(Standing::TICKET).is_some() {
-        Standing::PROTOCOL
-    } else if body.to_applied_report().is_some() {
-        AppliedReports::PROTOCOL
-    } else if body.to_introduction().is_some() || body.to_extension().is_some() {
-        2
-    } else {
-        1
-    }
 }

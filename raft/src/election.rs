@@ -10,9 +10,10 @@ use synod_core::replication::ReplicaNode as _;
 use synod_core::{Instant, NodeId};
 use synod_quorum::{Quorum, Tally, Verdict};
 
+use crate::message::Content;
 use crate::node::Node;
 use crate::planted::planted;
-use crate::{Body, Position, RaftEvent, Term};
+use crate::{Position, RaftEvent, Term};
 
 /// The state of a candidate, in a pre-vote or an election.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
@@ -66,7 +67,7 @@ impl Candidate {
             if let Some(release) = node.grants.last_release() {
                 node.send(voter, release.into());
             }
-            node.send(voter, Body::TERM);
+            node.send(voter, Content::TERM);
         }
         candidate.request(node);
         Some(candidate)
@@ -108,9 +109,11 @@ impl Candidate {
     pub(crate) fn request_from(&self, node: &mut Node, voter: NodeId) {
         if voter != node.replica.id() && self.tally.quorum().position(voter).is_some() {
             let last = node.last_position();
-            let send = if self.pre { send_pre_vote } else { Node::send };
-            let pre = self.pre;
-            send(node, voter, Body::Vote { pre, last });
+            if self.pre {
+                send_pre_vote(node, voter, Content::PreVote { last });
+            } else {
+                node.send(voter, Content::RequestVote { last });
+            }
         }
     }
 
@@ -169,11 +172,7 @@ pub(crate) fn may_follow(node: &Node, last: Position) -> bool {
 pub(crate) fn on_pre_vote(node: &mut Node, from: NodeId, term: Term, last: Position, led: bool) {
     let candidacy = term.next();
     let granted = candidacy > node.term && !led && may_follow(node, last);
-    let answer = Body::Voted {
-        pre: true,
-        candidacy,
-        granted,
-    };
+    let answer = Content::PreVoteReply { candidacy, granted };
     send_pre_vote(node, from, answer);
 }
 
@@ -182,9 +181,9 @@ pub(crate) fn on_pre_vote(node: &mut Node, from: NodeId, term: Term, last: Posit
 /// Safe while entries are written: the term is durable, and a pre-vote promises nothing. If these
 /// messages waited, disks that end their writes together would release them together, and several
 /// nodes would win their pre-votes.
-fn send_pre_vote(node: &mut Node, to: NodeId, body: Body) {
+fn send_pre_vote(node: &mut Node, to: NodeId, content: Content) {
     if node.is_state_durable() && !node.is_hanging() {
-        node.send_now(to, body);
+        node.send_now(to, content);
     }
 }
 
@@ -205,13 +204,6 @@ pub(crate) fn on_vote(node: &mut Node, from: NodeId, last: Position) -> bool {
     }
     // Sent once the record above is durable.
     let candidacy = node.term;
-    node.send(
-        from,
-        Body::Voted {
-            pre: false,
-            candidacy,
-            granted,
-        },
-    );
+    node.send(from, Content::RequestVoteReply { candidacy, granted });
     granted
 }

@@ -5,15 +5,14 @@ use core::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use synod_core::codec::formats::{instant, nanos};
-use synod_core::machine::Ticket;
 use synod_core::replicated_log::{SnapshotId, SnapshotMeta};
 use synod_core::replication::Round;
 use synod_core::{DecodeError, Instant, LogIndex, NodeId};
 
 use crate::Term;
 
-/// A message of protocol version 2. It travels in a [`Propose`](crate::Body::Propose) with a reserved ticket, which a
-/// node of version 1 drops. A cluster with the default settings sends none.
+/// A message of protocol version 2. A node drops one that it does not know, and a cluster with the
+/// default settings sends none.
 #[doc(hidden)]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[non_exhaustive]
@@ -92,9 +91,6 @@ pub struct Profile {
 }
 
 impl Extension {
-    /// The ticket that marks an extension. No proposal has it.
-    pub(crate) const TICKET: Ticket = Ticket(u64::MAX - 1);
-
     /// Returns the encoded fields. The content of a chunk is a second command, so that it is not copied.
     pub(crate) fn into_commands(self) -> Vec<Bytes> {
         let mut fields = BytesMut::new();

@@ -11,10 +11,10 @@ use synod_core::replication::{
 };
 use synod_core::{Instant, LogIndex};
 
-use crate::message::{Append, SnapshotChunk};
+use crate::message::{Append, Content, SnapshotChunk};
 use crate::node::{Node, Note};
 use crate::planted::planted;
-use crate::{Body, Position, Round, Term, witness};
+use crate::{Position, Round, Term, witness};
 
 mod options;
 
@@ -218,7 +218,7 @@ impl Follower {
             let round = self.round;
             // Safe while writes run: the term is durable, and the hint promises nothing. The leader
             // only uses it to find out where the two logs differ.
-            node.send_now(leader, Body::Conflict { asked, hint, round });
+            node.send_now(leader, Content::AppendRejected { asked, hint, round });
         }
     }
 
@@ -409,7 +409,7 @@ impl Follower {
         // Safe while other writes run: the entries up to `matched` are durable, and the term was written earlier.
         node.send_now_in_place(
             leader,
-            Body::Appended {
+            Content::AppendAccepted {
                 matched,
                 round: self.round,
             },
@@ -421,7 +421,7 @@ impl Follower {
         if let Some(leader) = node.replica.leader {
             let round = self.round;
             // Safe while writes run: the term is durable, and the offset promises nothing.
-            node.send_now(leader, Body::SnapshotGot { id, offset, round });
+            node.send_now(leader, Content::SnapshotReceived { id, offset, round });
         }
     }
 }

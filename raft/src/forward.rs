@@ -3,7 +3,7 @@
 use synod_core::NodeId;
 use synod_core::replication::Forward;
 
-use crate::Body;
+use crate::message::Content;
 use crate::node::Node;
 
 impl Node {
@@ -12,16 +12,16 @@ impl Node {
     pub(crate) fn send_forwards(&mut self, leader: NodeId) {
         let life = self.replica.identity.life();
         while let Some(forward) = self.replica.next_forward() {
-            let body = match forward {
-                Forward::Propose { first, commands } => Body::Propose {
+            let content = match forward {
+                Forward::Propose { first, commands } => Content::Propose {
                     life,
                     first,
                     commands,
                 },
-                Forward::Read { ticket } => Body::Read { life, ticket },
+                Forward::Read { ticket } => Content::ReadIndex { life, ticket },
             };
             // Safe before any write: a request depends on nothing that this node has stored.
-            self.send_now(leader, body);
+            self.send_now(leader, content);
         }
     }
 }

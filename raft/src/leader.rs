@@ -9,7 +9,7 @@ use synod_core::replicated_log::{Entry, EntryKind};
 use synod_core::replication::{LeaderLogNode as _, ReadRounds, ServingNode as _, spend_forwarded};
 use synod_core::{Instant, LogIndex, NodeId, Refusal};
 
-use crate::message::{Body, ForwardOutcome, ForwardRefusal};
+use crate::message::{Content, ForwardOutcome, ForwardRefusal};
 use crate::node::Node;
 use crate::planted::planted;
 use crate::progress::{Mode, Peer};
@@ -202,7 +202,7 @@ impl Leader {
         // It is sent earlier than the entry, so that it also arrives earlier than the commit.
         node.send_now(
             from,
-            Body::Proposed {
+            Content::ProposeReply {
                 life,
                 first,
                 count,

@@ -7,12 +7,13 @@ use core::time::Duration;
 use synod_core::machine::{LoadId, mix};
 use synod_core::replicated_log::{SnapshotId, SnapshotMeta};
 use synod_core::replication::{
-    Identified as _, IdentityRules as _, Introduction, LeaderLog, LeaderLogNode, ReplicaNode,
-    SnapshotSender,
+    Identified as _, IdentityRules as _, Introduction, LeaderLog, LeaderLogNode, ReplicaMessage,
+    ReplicaNode, SnapshotSender,
 };
 use synod_core::{Instant, LogIndex, NodeId, Role};
 
 use crate::lease::Grants;
+use crate::message::Content;
 use crate::planted::planted;
 use crate::record::HardState;
 use crate::{Body, Config, Membership, Message, Position, Profile, RaftEvent, Term};
@@ -141,7 +142,15 @@ impl Node {
 
     // Messages.
 
-    pub(crate) const fn message(&self, body: Body) -> Message {
+    pub(crate) fn message(&self, content: Content) -> Message {
+        self.with_header(Body::from_content(content))
+    }
+
+    pub(crate) fn replica_message(&self, message: ReplicaMessage) -> Message {
+        self.with_header(Body::from_replica(message))
+    }
+
+    const fn with_header(&self, body: Body) -> Message {
         Message {
             generation: self.replica.storage(),
             term: self.term,
@@ -151,22 +160,23 @@ impl Node {
 
     /// Sends a message once everything written so far is durable: the default. If the disk hangs, the message is lost:
     /// otherwise answers would accumulate until the disk continues.
-    pub(crate) fn send(&mut self, to: NodeId, body: Body) {
+    pub(crate) fn send(&mut self, to: NodeId, content: Content) {
         if !self.is_hanging() {
-            let message = self.message(body);
+            let message = self.message(content);
             self.replica.send(to, message);
         }
     }
 
     /// Sends a message without waiting for a write. Each caller says why that is safe.
-    pub(crate) fn send_now(&mut self, to: NodeId, body: Body) {
-        self.send_now_in_place(to, body);
+    pub(crate) fn send_now(&mut self, to: NodeId, content: Content) {
+        self.send_now_in_place(to, content);
     }
 
     /// Like [`send_now`](Self::send_now), but inlined, so that the caller builds the message in the outbox.
     #[inline(always)]
-    pub(crate) fn send_now_in_place(&mut self, to: NodeId, body: Body) {
+    pub(crate) fn send_now_in_place(&mut self, to: NodeId, content: Content) {
         let (generation, term) = (self.replica.storage(), self.term);
+        let body = Body::from_content(content);
         self.replica.send_now_with(to, || Message {
             generation,
             term,
@@ -274,7 +284,7 @@ impl ReplicaNode for Node {
     }
 
     fn introduction_message(&self, said: &Introduction) -> Message {
-        self.message(Body::introduction(said))
+        self.replica_message(ReplicaMessage::Introduction(Box::new(said.clone())))
     }
 
     fn write_state(&mut self) {

@@ -5,7 +5,8 @@ use alloc::boxed::Box;
 use synod_core::machine::{LoadId, Ticket};
 use synod_core::replicated_log::LogLoaded;
 use synod_core::replication::{
-    Identified as _, LeaderLogNode as _, ReplicaNode as _, RoleDemand, StandingNode as _,
+    Identified as _, LeaderLogNode as _, ReplicaMessage, ReplicaNode as _, RoleDemand,
+    StandingNode as _,
 };
 use synod_core::{Instant, NodeId, Refusal, Rejected, Role as StatusRole};
 use synod_quorum::{RaftQuorums, Verdict};
@@ -13,8 +14,9 @@ use synod_quorum::{RaftQuorums, Verdict};
 use crate::election::Candidate;
 use crate::follower::Follower;
 use crate::leader::{Leader, quiescence};
+use crate::message::Content;
 use crate::node::{Node, Note, Replica};
-use crate::{Body, Term, relay, snapshot, witness};
+use crate::{Term, relay, snapshot, witness};
 
 mod dispatch;
 mod machine;
@@ -273,7 +275,7 @@ impl Raft {
                 }
                 (Note::Deposed { term, leader }, _) if term == self.node.term => {
                     // Safe while other writes run: this note has waited for the write of the term.
-                    self.node.send_now(leader, Body::TERM);
+                    self.node.send_now(leader, Content::TERM);
                 }
                 (Note::Refused { term, asked, hint }, Role::Follower(follower))
                     if term == self.node.term =>
@@ -368,7 +370,7 @@ impl Raft {
         let heartbeat = self.node.config.timing.heartbeat;
         self.review_standing();
         self.node.report_applied(heartbeat, |node, applied| {
-            node.message(Body::applied_report(applied))
+            node.replica_message(ReplicaMessage::Applied(applied))
         });
         if let Role::Leader(leader) = &mut self.role
             && !leader.advance_changes(&mut self.node)

@@ -2,14 +2,12 @@
 //! `tests/it/golden.rs` has each message in hex.
 
 use synod_core::codec::formats::{boxed, read_answer};
-use synod_core::replication::{AppliedReports, Standing};
 
-use crate::message::{
-    Body, History, Message, Notification, PeerState, Proposal, SnapshotChunk, Vote,
-};
+use crate::message::{History, Notification, PeerState, Proposal, SnapshotChunk, Vote};
+use crate::wire::{Body, Message};
 
 synod_core::codec! {
-    struct Message { generation, body }, since_protocol = |message| since_protocol(&message.body);
+    struct Message { generation, body }, since_protocol = |message| message.body.since_protocol();
 
     enum Body: "zab message" {
         1 => Vote(notification),
@@ -31,7 +29,7 @@ synod_core::codec! {
         17 => Read { session, ticket },
         18 => ReadAt { session, ticket, index as read_answer },
         19 => Stranger { known },
-    }, since_protocol = since_protocol;
+    }, since_protocol = Body::since_protocol;
 
     struct Vote { epoch, last, leader };
     struct Notification { round, vote, standing };
@@ -40,16 +38,4 @@ synod_core::codec! {
     struct Proposal { session, entries, commit, round };
 
     enum PeerState: "standing" { 1 => Looking, 2 => Following, 3 => Leading };
-}
-
-fn since_protocol(body: &Body) -> u16 {
-    if body.to_reserved(Standing::TICKET).is_some() {
-        Standing::PROTOCOL
-    } else if body.to_applied_report().is_some() {
-        AppliedReports::PROTOCOL
-    } else if body.to_introduction().is_some() {
-        2
-    } else {
-        1
-    }
 }

@@ -9,7 +9,7 @@ use synod_core::replication::{
 };
 use synod_core::{Instant, LogIndex, NodeId, Role};
 
-use crate::message::{Body, History, Notification, PeerState, Proposal, SnapshotChunk};
+use crate::message::{Content, History, Notification, PeerState, Proposal, SnapshotChunk};
 use crate::node::{Node, Note};
 use crate::planted::planted;
 use crate::{Epoch, Session};
@@ -70,7 +70,7 @@ impl Follower {
     ) -> Self {
         let accepted = node.accepted;
         // Safe before any write: the leader only chooses a greater epoch because of it.
-        node.send_now(leader, Body::Join { session, accepted });
+        node.send_now(leader, Content::Join { session, accepted });
         Self {
             leader,
             session,
@@ -162,7 +162,7 @@ impl Follower {
             ends,
             staged: node.replica.staged,
         };
-        node.send(self.leader, Body::AckEpoch(Box::new(history)));
+        node.send(self.leader, Content::AckEpoch(Box::new(history)));
         Ok(())
     }
 
@@ -218,8 +218,8 @@ impl Follower {
         Ok(())
     }
 
-    const fn snapshot_got(&self, id: SnapshotId, offset: u64) -> Body {
-        Body::SnapshotGot {
+    const fn snapshot_got(&self, id: SnapshotId, offset: u64) -> Content {
+        Content::SnapshotReceived {
             session: self.session,
             id,
             offset,
@@ -234,7 +234,7 @@ impl Follower {
         node.enter();
         self.stamp = node.accepted.stamp(base);
         self.phase = Phase::Synchronised;
-        let ack = Body::AckLeader {
+        let ack = Content::AckLeader {
             session: self.session,
         };
         if planted!(node, AckLeaderBeforeSync) {
@@ -346,7 +346,7 @@ impl Follower {
         // Safe while other writes run: everything up to `last` is durable.
         node.send_now_in_place(
             self.leader,
-            Body::Ack {
+            Content::Ack {
                 session,
                 last,
                 round,

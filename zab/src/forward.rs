@@ -3,8 +3,8 @@
 use synod_core::Refusal;
 use synod_core::replication::{AbandonedForward, Forward};
 
-use crate::Body;
 use crate::follower::Follower;
+use crate::message::Content;
 use crate::node::Node;
 
 impl Follower {
@@ -13,16 +13,16 @@ impl Follower {
     pub(crate) fn send_forwards(&self, node: &mut Node) {
         let session = self.session;
         while let Some(forward) = node.replica.next_forward() {
-            let body = match forward {
-                Forward::Propose { first, commands } => Body::Request {
+            let content = match forward {
+                Forward::Propose { first, commands } => Content::Request {
                     session,
                     first,
                     commands,
                 },
-                Forward::Read { ticket } => Body::Read { session, ticket },
+                Forward::Read { ticket } => Content::ReadIndex { session, ticket },
             };
             // Safe before any write: a request depends on nothing that this node has stored.
-            node.send_now(self.leader, body);
+            node.send_now(self.leader, content);
         }
     }
 }

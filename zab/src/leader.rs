@@ -13,7 +13,7 @@ use synod_core::{Instant, LogIndex, NodeId, Refusal};
 
 use crate::follower::Stays;
 use crate::learner::{Join, Learner};
-use crate::message::{Body, ForwardOutcome, ForwardRefusal};
+use crate::message::{Content, ForwardOutcome, ForwardRefusal};
 use crate::node::Node;
 use crate::planted::planted;
 use crate::{Epoch, Membership, Session};
@@ -154,7 +154,7 @@ impl Leader {
         // earlier than the entry, so that the answer arrives before the commit.
         node.send_now(
             from,
-            Body::Requested {
+            Content::RequestReply {
                 session,
                 first,
                 count,
@@ -425,7 +425,7 @@ impl Leader {
     fn dismiss_removed(&mut self, node: &mut Node) {
         for (id, session) in self.learners.removed(node) {
             // Safe before any write: the learner only looks for a leader again.
-            node.send_now(id, Body::Leave { session });
+            node.send_now(id, Content::Leave { session });
             self.remove_learner(node, id);
         }
     }
@@ -473,7 +473,7 @@ impl Leader {
         for learner in self.learners.iter() {
             let session = learner.session;
             // Safe before any write: the learner only looks for a leader again.
-            node.send_now(learner.id, Body::Leave { session });
+            node.send_now(learner.id, Content::Leave { session });
         }
         if self.is_established() {
             node.replica.pipeline.leader_contact(node.replica.now);

@@ -12,6 +12,7 @@
 
 // A node is built on a `Replica` of `synod-core`. Only `zab` changes roles, and `zab/dispatch.rs`
 // says which message means what in which role.
+// - `message` has the messages of the paper, and `wire` the released form in which they travel.
 // - `looking` is a node without a leader. Its `election` only guesses.
 // - A leader gets an epoch in `leader/discovery.rs` and a history in `leader/synchronisation.rs`,
 //   and proposes in `leader/replicate.rs`. `follower` is the other side of all three.
@@ -44,17 +45,19 @@ pub mod planted;
 mod record;
 mod replicated;
 mod types;
+mod wire;
 mod zab;
 
 pub use config::{Config, ConfigBuilder, ElectionKind};
 pub use error::{ConfigError, RestoreError};
 pub use event::{Event, ZabEvent};
 pub use message::{
-    Body, ForwardOutcome, ForwardRefusal, History, Message, Notification, PeerState, Proposal,
-    Round, SnapshotChunk, Vote,
+    ForwardOutcome, ForwardRefusal, History, Notification, PeerState, Proposal, Round,
+    SnapshotChunk, Vote,
 };
 pub use synod_quorum::Membership;
 pub use types::{Epoch, Session, Zxid};
+pub use wire::{Body, Message};
 pub use zab::Zab;
 
 // Names of earlier releases.

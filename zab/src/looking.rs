@@ -11,7 +11,7 @@ use crate::Session;
 use crate::config::ElectionKind;
 use crate::election::{AskAll, Elections, FastLeaderElection, Recipients};
 use crate::learner::Join;
-use crate::message::{Body, Notification, Vote};
+use crate::message::{Content, Notification, Vote};
 use crate::node::Node;
 
 /// The state of a node without a leader.
@@ -109,10 +109,10 @@ impl Looking {
 
     /// Sends this node's vote to the recipients that the election has named. `from` is the sender of the last message.
     pub(crate) fn send_vote(&self, node: &mut Node, to: Recipients, from: Option<NodeId>) {
-        let (peers, body): (Vec<NodeId>, Body) = match to {
+        let (peers, content): (Vec<NodeId>, Content) = match to {
             Recipients::None => return,
             Recipients::Sender => {
-                let vote = Body::Vote(self.notification());
+                let vote = Content::Vote(self.notification());
                 (from.into_iter().collect(), vote)
             }
             // All linked peers, and not only the known voters: the voters may have changed while this node was down.
@@ -120,17 +120,17 @@ impl Looking {
         };
         for peer in peers {
             // Safe before any write: a vote is a guess. The elected node compares the logs again during discovery.
-            node.send_now(peer, body.clone());
+            node.send_now(peer, content.clone());
         }
     }
 
     /// Returns the message that opens a round: this node's vote, or a question for the votes of the others.
-    fn announcement(&self) -> Body {
+    fn announcement(&self) -> Content {
         let own = self.notification();
         if self.election.as_any().asks() {
-            Body::Ask { round: own.round }
+            Content::RequestVote { round: own.round }
         } else {
-            Body::Vote(own)
+            Content::Vote(own)
         }
     }
 

@@ -1,4 +1,5 @@
 //! The messages between the nodes of a cluster, with ZooKeeper's names for them in brackets.
+//! `wire.rs` has the form in which they travel.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -6,59 +7,44 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use synod_core::machine::{StorageId, Ticket};
 use synod_core::replicated_log::{Entries, LogPosition, SnapshotId, SnapshotMeta, Stamp};
-use synod_core::replication::{AppliedReports, Introduction};
 pub use synod_core::replication::{ForwardOutcome, ForwardRefusal, Round};
 use synod_core::{LogIndex, NodeId};
 
 use crate::{Epoch, Session};
 
-/// A message between two nodes.
-#[derive(Clone, PartialEq, Eq, Hash, Debug)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-pub struct Message {
-    /// The id of the sender's storage. A node that returns with another storage has lost its history and the epochs
-    /// that it has accepted.
-    pub generation: StorageId,
-    /// The content.
-    #[doc(hidden)]
-    pub body: Body,
-}
-
-/// The content of a message.
+/// A message of ZAB.
 ///
 /// | ZooKeeper | the paper | here | difference |
 /// |---|---|---|---|
 /// | notification of `FastLeaderElection` | (phase 0) | [`Vote`](Self::Vote) | sent when it changes and when a link comes up, rarely by a timer |
-/// | request of `LeaderElection` | | [`Ask`](Self::Ask) | with [`ElectionKind::AskAll`](crate::ElectionKind::AskAll) only |
+/// | request of `LeaderElection` | | [`RequestVote`](Self::RequestVote) | with [`ElectionKind::AskAll`](crate::ElectionKind::AskAll) only |
 /// | `FOLLOWERINFO`, `OBSERVERINFO` | `CEPOCH` | [`Join`](Self::Join) | opens a session, which every message between the two names |
 /// | `LEADERINFO` | `NEWEPOCH` | [`NewEpoch`](Self::NewEpoch) | |
 /// | `ACKEPOCH` | `ACK-E` | [`AckEpoch`](Self::AckEpoch) | has the end of each epoch in the log, so the leader finds the common part at once |
 /// | `DIFF`, `TRUNC` | `NEWLEADER` | [`Diff`](Self::Diff) | one message: the log is correct up to here, the rest is dropped |
-/// | `SNAP` | | [`Snapshot`](Self::Snapshot), [`SnapshotGot`](Self::SnapshotGot) | in chunks |
+/// | `SNAP` | | [`Snapshot`](Self::Snapshot), [`SnapshotReceived`](Self::SnapshotReceived) | in chunks |
 /// | `NEWLEADER` | `NEWLEADER` | [`NewLeader`](Self::NewLeader) | |
 /// | `ACK` of it | `ACK-LD` | [`AckLeader`](Self::AckLeader) | |
 /// | `UPTODATE` | `COMMIT-LD` | [`UpToDate`](Self::UpToDate) | |
 /// | `PROPOSAL`, `COMMIT`, `INFORM`, `PING` | `PROPOSE`, `COMMIT` | [`Propose`](Self::Propose) | entries and the commit index; without entries it is a ping |
 /// | `ACK`, `PING` | `ACK` | [`Ack`](Self::Ack) | names the last durable entry, for all earlier ones |
-/// | `REQUEST` | | [`Request`](Self::Request), [`Requested`](Self::Requested) | several commands at once |
-/// | `SYNC` | | [`Read`](Self::Read), [`ReadAt`](Self::ReadAt) | confirmed by a quorum |
+/// | `REQUEST` | | [`Request`](Self::Request), [`RequestReply`](Self::RequestReply) | several commands at once |
+/// | `SYNC` | | [`ReadIndex`](Self::ReadIndex), [`ReadIndexReply`](Self::ReadIndexReply) | confirmed by a quorum |
 /// | (the connection ends) | | [`Leave`](Self::Leave) | |
 /// | `REVALIDATE` | | none | sessions of clients are part of the replicated state ([`synod_core::Sessions`]), so every node knows them |
 ///
 /// There is no `AuthFastLeaderElection`, which authenticated datagrams. Votes use the same links as all other
 /// messages, and the transport authenticates both ends. A false vote would cost time only: discovery verifies the
 /// leader's log.
-#[derive(Clone, PartialEq, Eq, Hash, Debug)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[derive(Clone, Debug)]
 // With a tag of one byte, moves of a message would be unaligned.
-#[doc(hidden)]
 #[repr(u64)]
-pub enum Body {
+pub(crate) enum Content {
     /// The sender's vote, or its leader (a notification of `FastLeaderElection`). A leader that tells a learner that
     /// it follows another node nominates that node as its successor.
     Vote(Notification),
     /// Asks the receiver for its vote (the request of `LeaderElection`).
-    Ask {
+    RequestVote {
         /// The round of the election. The answer carries it.
         round: u64,
     },
@@ -96,7 +82,7 @@ pub enum Body {
     /// A chunk of a snapshot that replaces the receiver's log (`SNAP`).
     Snapshot(Box<SnapshotChunk>),
     /// Acknowledges the received part of a snapshot. Only the whole snapshot is surely durable.
-    SnapshotGot {
+    SnapshotReceived {
         /// The sender's session.
         session: Session,
         /// The id of the snapshot.
@@ -150,7 +136,7 @@ pub enum Body {
         commands: Vec<Bytes>,
     },
     /// The answer to [`Request`](Self::Request).
-    Requested {
+    RequestReply {
         /// The receiver's session.
         session: Session,
         /// The ticket of the first command.
@@ -161,14 +147,14 @@ pub enum Body {
         outcome: ForwardOutcome,
     },
     /// Asks for the index at which a linearizable read may be answered (`SYNC`, but confirmed by a quorum).
-    Read {
+    ReadIndex {
         /// The sender's session.
         session: Session,
         /// The ticket of the read. The answer carries it.
         ticket: Ticket,
     },
-    /// The answer to [`Read`](Self::Read).
-    ReadAt {
+    /// The answer to [`ReadIndex`](Self::ReadIndex).
+    ReadIndexReply {
         /// The receiver's session.
         session: Session,
         /// The ticket of the read.
@@ -177,73 +163,10 @@ pub enum Body {
         index: Result<LogIndex, ForwardRefusal>,
     },
     /// Tells the receiver that its storage is not the one that the sender knows. The receiver must not take part.
-    Stranger {
+    WrongStorage {
         /// The id of the storage that the sender knows.
         known: StorageId,
     },
-}
-
-impl Body {
-    /// Returns a proposal whose reserved `ticket` says that `commands` encode another message.
-    pub(crate) const fn reserved(ticket: Ticket, commands: Vec<Bytes>) -> Self {
-        Self::Request {
-            session: Session(0),
-            first: ticket,
-            commands,
-        }
-    }
-
-    /// Returns the commands of this message, if it is a proposal with the reserved `ticket`.
-    #[inline]
-    pub(crate) fn to_reserved(&self, ticket: Ticket) -> Option<&[Bytes]> {
-        let Self::Request {
-            first, commands, ..
-        } = self
-        else {
-            return None;
-        };
-        (*first == ticket).then_some(commands)
-    }
-
-    /// Returns the message in which a node introduces itself, the first on every link: a [`Request`](Self::Request) with
-    /// [`Introduction::TICKET`].
-    #[must_use]
-    pub fn introduction(said: &Introduction) -> Self {
-        Self::reserved(Introduction::TICKET, said.to_commands())
-    }
-
-    /// Returns the introduction in this message, if it is one.
-    #[inline]
-    #[must_use]
-    pub fn to_introduction(&self) -> Option<Introduction> {
-        Introduction::from_commands(self.to_reserved(Introduction::TICKET)?)
-    }
-
-    /// Returns the message in which a follower reports its applied index: a [`Request`](Self::Request) with
-    /// [`AppliedReports::TICKET`], no commands, and the index in place of `session`.
-    #[must_use]
-    pub const fn applied_report(applied: LogIndex) -> Self {
-        Self::Request {
-            session: Session(applied.0),
-            first: AppliedReports::TICKET,
-            commands: Vec::new(),
-        }
-    }
-
-    /// Returns the applied index in this message, if it is a report.
-    #[inline]
-    #[must_use]
-    pub const fn to_applied_report(&self) -> Option<LogIndex> {
-        if let Self::Request {
-            session,
-            first: AppliedReports::TICKET,
-            ..
-        } = self
-        {
-            return Some(LogIndex(session.0));
-        }
-        None
-    }
 }
 
 /// A vote for a leader. Votes are compared by epoch, then by the end of the candidate's log, then by id. A vote is a
@@ -286,7 +209,7 @@ pub struct Notification {
     pub standing: PeerState,
 }
 
-/// The history of a node, in the answer to [`NewEpoch`](Body::NewEpoch).
+/// The history of a node, in the answer to `NEWEPOCH`.
 #[doc(hidden)]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
@@ -341,26 +264,10 @@ pub struct Proposal {
     pub round: Round,
 }
 
-impl Message {
+impl Content {
     /// Whether all numbers are plausible. A node that adopted a number near the end of its range would overflow later.
-    #[inline]
-    pub(crate) fn is_plausible(&self) -> bool {
-        // A match of all messages is an indirect jump. For the two of normal operation, the compiler reduces it to a
-        // comparison here.
-        if matches!(self.body, Body::Propose(_) | Body::Ack { .. }) {
-            self.passes_checks()
-        } else {
-            self.passes_checks_out_of_line()
-        }
-    }
-
-    #[inline(never)]
-    fn passes_checks_out_of_line(&self) -> bool {
-        self.passes_checks()
-    }
-
     #[inline(always)]
-    fn passes_checks(&self) -> bool {
+    pub(crate) fn is_plausible(&self) -> bool {
         /// The limit of indexes, rounds and offsets. No cluster reaches it, and the range of `u64` ends far beyond it.
         const LIMIT: u64 = 1 << 62;
         let index = |index: LogIndex| index.0 <= LIMIT;
@@ -370,19 +277,19 @@ impl Message {
             epoch(Epoch(stamp.number)) && (stamp.node < first.0 || stamp == Stamp::START)
         };
         let position = |at: &LogPosition| index(at.index) && stamp(at.stamp, at.index);
-        match &self.body {
-            Body::Vote(heard) => {
+        match self {
+            Self::Vote(heard) => {
                 let vote = heard.vote.as_ref();
                 heard.round <= LIMIT
                     && vote.is_none_or(|vote| epoch(vote.epoch) && position(&vote.last))
             }
-            Body::Join { accepted, .. } => epoch(*accepted),
-            Body::NewEpoch {
+            Self::Join { accepted, .. } => epoch(*accepted),
+            Self::NewEpoch {
                 epoch: new,
                 committed,
                 ..
             } => epoch(*new) && *new > Epoch::START && position(committed),
-            Body::AckEpoch(history) => {
+            Self::AckEpoch(history) => {
                 let ends = &history.ends;
                 epoch(history.epoch)
                     && history.current.is_none_or(epoch)
@@ -391,38 +298,38 @@ impl Message {
                     && ends.iter().all(position)
                     && ends.is_sorted_by(|newer, older| newer.index > older.index)
             }
-            Body::Diff { to, .. } => position(to),
-            Body::Snapshot(chunk) => {
+            Self::Diff { to, .. } => position(to),
+            Self::Snapshot(chunk) => {
                 let end = LogPosition {
                     stamp: chunk.meta.stamp,
                     index: chunk.meta.index(),
                 };
                 position(&end) && chunk.offset.max(chunk.meta.size) <= LIMIT
             }
-            Body::SnapshotGot { offset, .. } => *offset <= LIMIT,
-            Body::NewLeader { base, .. } => index(*base),
-            Body::Propose(proposal) => {
+            Self::SnapshotReceived { offset, .. } => *offset <= LIMIT,
+            Self::NewLeader { base, .. } => index(*base),
+            Self::Propose(proposal) => {
                 let entries = &proposal.entries;
                 let first = entries.first();
                 let right = entries.is_empty() || stamp(entries.stamp(), first);
                 right && index(first.max(entries.last()).max(proposal.commit))
             }
-            Body::Ack { last, round, .. } => index(*last) && round.0 <= LIMIT,
-            Body::Request { first, .. } => first.0 <= LIMIT,
-            Body::Requested { first, outcome, .. } => {
+            Self::Ack { last, round, .. } => index(*last) && round.0 <= LIMIT,
+            Self::Request { first, .. } => first.0 <= LIMIT,
+            Self::RequestReply { first, outcome, .. } => {
                 let accepted = match outcome {
                     ForwardOutcome::Accepted(at) => index(*at),
                     ForwardOutcome::Refused(_) | ForwardOutcome::Unknown => true,
                 };
                 accepted && first.0 <= LIMIT
             }
-            Body::ReadAt { index: at, .. } => at.is_ok_and(index) || at.is_err(),
-            Body::Ask { round } => *round <= LIMIT,
-            Body::AckLeader { .. }
-            | Body::UpToDate { .. }
-            | Body::Leave { .. }
-            | Body::Read { .. }
-            | Body::Stranger { .. } => true,
+            Self::ReadIndexReply { index: at, .. } => at.is_ok_and(index) || at.is_err(),
+            Self::RequestVote { round } => *round <= LIMIT,
+            Self::AckLeader { .. }
+            | Self::UpToDate { .. }
+            | Self::Leave { .. }
+            | Self::ReadIndex { .. }
+            | Self::WrongStorage { .. } => true,
         }
     }
 }

@@ -1,15 +1,17 @@
 //! The part of a node that does not depend on its role: a [`Replica`] and the epochs.
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use synod_core::replicated_log::{SnapshotId, Stamp};
 use synod_core::replication::{
-    Identified as _, Introduction, LeaderLog, LeaderLogNode, ReplicaNode,
+    Identified as _, Introduction, LeaderLog, LeaderLogNode, ReplicaMessage, ReplicaNode,
 };
 use synod_core::{LogIndex, NodeId, Role};
 use synod_quorum::RaftQuorums;
 
 use crate::election::View;
+use crate::message::Content;
 use crate::planted::planted;
 use crate::record::HardState;
 use crate::{Body, Config, Epoch, Membership, Message, Session, ZabEvent};
@@ -96,7 +98,15 @@ impl Node {
 
     // Messages.
 
-    pub(crate) const fn message(&self, body: Body) -> Message {
+    pub(crate) fn message(&self, content: Content) -> Message {
+        self.with_header(Body::from_content(content))
+    }
+
+    pub(crate) fn replica_message(&self, message: ReplicaMessage) -> Message {
+        self.with_header(Body::from_replica(message))
+    }
+
+    const fn with_header(&self, body: Body) -> Message {
         Message {
             generation: self.replica.storage(),
             body,
@@ -104,20 +114,21 @@ impl Node {
     }
 
     /// Sends a message once everything written so far is durable: the default.
-    pub(crate) fn send(&mut self, to: NodeId, body: Body) {
-        let message = self.message(body);
+    pub(crate) fn send(&mut self, to: NodeId, content: Content) {
+        let message = self.message(content);
         self.replica.send(to, message);
     }
 
     /// Sends a message without waiting for a write. Each caller says why that is safe.
-    pub(crate) fn send_now(&mut self, to: NodeId, body: Body) {
-        self.send_now_in_place(to, body);
+    pub(crate) fn send_now(&mut self, to: NodeId, content: Content) {
+        self.send_now_in_place(to, content);
     }
 
     /// Like [`send_now`](Self::send_now), but inlined, so that the caller builds the message in the outbox.
     #[inline(always)]
-    pub(crate) fn send_now_in_place(&mut self, to: NodeId, body: Body) {
+    pub(crate) fn send_now_in_place(&mut self, to: NodeId, content: Content) {
         let generation = self.replica.storage();
+        let body = Body::from_content(content);
         self.replica
             .send_now_with(to, || Message { generation, body });
     }
@@ -226,7 +237,7 @@ impl ReplicaNode for Node {
     }
 
     fn introduction_message(&self, said: &Introduction) -> Message {
-        self.message(Body::introduction(said))
+        self.replica_message(ReplicaMessage::Introduction(Box::new(said.clone())))
     }
 
     fn write_state(&mut self) {

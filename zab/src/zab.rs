@@ -7,7 +7,7 @@ use synod_core::machine::{
 };
 use synod_core::replicated_log::{LogCommand, LogLoad, LogLoaded, LogRecord, Restored};
 use synod_core::replication::{
-    Identified as _, ReplicaNode as _, RoleDemand, Standing, StandingNode as _, StoredState,
+    Identified as _, ReplicaMessage, ReplicaNode as _, RoleDemand, StandingNode as _, StoredState,
     drain_replica,
 };
 use synod_core::{Instant, Machine, NodeId, Rejected};
@@ -17,9 +17,9 @@ use crate::follower::{Follower, Stays};
 use crate::leader::Leader;
 use crate::learner::Join;
 use crate::looking::Looking;
-use crate::message::{Notification, PeerState, Vote};
+use crate::message::{Content, Notification, PeerState, Vote};
 use crate::node::{Node, Replica};
-use crate::{Body, Config, Event, Message, RestoreError, Session, ZabEvent};
+use crate::{Config, Event, Message, RestoreError, Session, ZabEvent};
 
 mod dispatch;
 
@@ -87,7 +87,7 @@ impl Zab {
             Role::Following(follower) => {
                 let session = follower.session;
                 // Safe before any write: the leader only stops counting on this node.
-                node.send_now(follower.leader, Body::Leave { session });
+                node.send_now(follower.leader, Content::Leave { session });
             }
             Role::Leading(leader) => leader.resign(node),
         }
@@ -135,7 +135,7 @@ impl Zab {
         if predecessor.is_some() {
             // Accepts after a write: with a hung disk this node would depose the leader and never open its epoch.
             self.node.write_state();
-            let acceptance = Body::Vote(self.notification());
+            let acceptance = Content::Vote(self.notification());
             for peer in self.node.linked() {
                 self.node.send(peer, acceptance.clone());
             }
@@ -158,7 +158,7 @@ impl Zab {
     fn refuse_joins(&mut self, joins: Vec<Join>) {
         for Join { node, session, .. } in joins {
             // Safe before any write: the node only continues its election.
-            self.node.send_now(node, Body::Leave { session });
+            self.node.send_now(node, Content::Leave { session });
         }
     }
 
@@ -208,7 +208,7 @@ impl Zab {
         for peer in self.node.linked() {
             if self.node.is_member(peer) {
                 // Safe before any write: a vote is a guess.
-                self.node.send_now(peer, Body::Vote(notification));
+                self.node.send_now(peer, Content::Vote(notification));
             }
         }
     }
@@ -252,7 +252,7 @@ impl Zab {
         let heartbeat = self.node.config.timing.heartbeat;
         self.review_standing();
         self.node.report_applied(heartbeat, |node, applied| {
-            node.message(Body::applied_report(applied))
+            node.replica_message(ReplicaMessage::Applied(applied))
         });
         let node = &mut self.node;
         let stays = match &mut self.role {
@@ -325,42 +325,16 @@ impl Machine for Zab {
 
     fn step(&mut self, now: Instant, envelope: Envelope<Message>) {
         self.see(now);
-        let is_current = self.node.replica.is_current(&envelope);
-        let (from, message) = (envelope.from, &envelope.message);
-        if self.node.replica.stopped || !is_current {
+        if self.node.replica.stopped || !self.node.replica.is_current(&envelope) {
             return self.node.replica.drop_message();
         }
-        if let Some(said) = message.body.to_introduction() {
-            let abstained = self.node.abstains();
-            self.node.on_introduction(from, &said);
-            return self.follow_doubts(abstained);
+        // A match of all messages is an indirect jump. For the two of normal operation, the
+        // compiler reduces it to a comparison here.
+        if envelope.message.body.is_frequent() {
+            self.receive(envelope.from, envelope.message);
+        } else {
+            self.receive_out_of_line(envelope.from, envelope.message);
         }
-        if let Some(applied) = message.body.to_applied_report() {
-            return self.node.replica.reports.record(from, applied);
-        }
-        if let Some(commands) = message.body.to_reserved(Standing::TICKET) {
-            self.node.on_standing(from, commands);
-            return self.review_standing();
-        }
-        if !message.is_plausible() {
-            return self.node.replica.drop_message();
-        }
-        let answers = !matches!(message.body, Body::Stranger { .. });
-        let stranger = |node: &Node, known| answers.then(|| node.message(Body::Stranger { known }));
-        if !self.node.admits(from, message.generation, stranger) {
-            return;
-        }
-        // The two messages of normal operation are handled here, which saves their copies.
-        match envelope.message.body {
-            Body::Propose(proposal) => self.on_proposal(from, proposal),
-            Body::Ack {
-                session,
-                last,
-                round,
-            } => self.on_ack(from, session, last, round),
-            body => self.on_message(from, body),
-        }
-        self.reset_failures();
     }
 
     fn receiving(&mut self, now: Instant, peer: NodeId, link: LinkId) {

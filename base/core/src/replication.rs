@@ -20,6 +20,7 @@
 // | `Identity` | detects lost disks, older copies of disks, and other clusters |
 // | `SnapshotSender` | keeps a window of snapshot chunks in flight |
 // | `StandingNode` | judges a copy of a disk by what it holds, and lets it catch up |
+// | `ReservedProposal` | carries the messages that came after the first release |
 // | `LinkWindow` | fits the bytes in flight to the speed of a link |
 // | `DiskWatch` | measures the time of a sync, and detects a disk that hangs |
 
@@ -38,6 +39,7 @@ mod pending_proposals;
 mod read_index;
 mod read_rounds;
 mod replica;
+mod reserved;
 mod restore;
 mod snapshot_transfer;
 
@@ -66,6 +68,7 @@ pub use replica::{
     ReplicaSettings, RoleDemand, ServingNode, Standing, StandingNode, StoredNode, StoredState,
     drain_replica, limit_replica, spend_forwarded,
 };
+pub use reserved::{Decoded, ReplicaMessage, ReservedProposal};
 pub use restore::{
     RestoreError, STATE_MACHINE_RULE, STORAGE_RULE, check_voters, state_machine_ahead,
 };

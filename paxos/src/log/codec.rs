@@ -3,14 +3,15 @@
 
 use synod_core::LogIndex;
 use synod_core::codec::formats::boxed;
-use synod_core::replication::{AppliedReports, ForwardRefusal, Standing};
+use synod_core::replication::ForwardRefusal;
 
 use super::Epoch;
-use super::message::{Accept, Body, Message, SlotRange, SnapshotChunk};
+use super::message::{Accept, SlotRange, SnapshotChunk};
+use super::wire::{Body, Message};
 
 synod_core::codec! {
     struct Message { generation, ballot, epoch: Epoch(epoch), body },
-        since_protocol = |message| since_protocol(&message.body);
+        since_protocol = |message| message.body.since_protocol();
 
     enum Body: "multi-paxos message" {
         1 => Ask { round },
@@ -36,7 +37,7 @@ synod_core::codec! {
         21 => Granted { round, nanos },
         22 => Offer(entries),
         23 => Voted(votes),
-    }, since_protocol = since_protocol;
+    }, since_protocol = Body::since_protocol;
 
     struct Accept { entries, chosen, pushed, round, fast };
     struct SlotRange { after, through, runs, chosen, last };
@@ -46,15 +47,3 @@ synod_core::codec! {
 }
 
 type ReadAnswer = Result<LogIndex, ForwardRefusal>;
-
-fn since_protocol(body: &Body) -> u16 {
-    if body.to_reserved(Standing::TICKET).is_some() {
-        Standing::PROTOCOL
-    } else if body.to_applied_report().is_some() {
-        AppliedReports::PROTOCOL
-    } else if body.to_introduction().is_some() {
-        2
-    } else {
-        1
-    }
-}

@@ -21,7 +21,7 @@ use synod_core::replication::Round;
 use synod_core::{Instant, NodeId};
 use synod_quorum::NodeSet;
 
-use super::message::Body;
+use super::message::Content;
 use super::node::Node;
 use crate::Ballot;
 
@@ -153,12 +153,12 @@ impl Election {
     /// Asks one voter in this round.
     pub(crate) fn ask(&self, node: &mut Node, peer: NodeId) {
         // Safe before any write: a question promises nothing.
-        node.send_now(peer, Body::Ask { round: self.round });
+        node.send_now(peer, Content::HeartbeatRequest { round: self.round });
     }
 
     /// Answers a question.
     pub(crate) fn on_ask(&self, node: &mut Node, from: NodeId, round: Round) {
-        let beat = Body::Beat {
+        let beat = Content::HeartbeatReply {
             round,
             stands: self.ballot,
             follows: self.follows,

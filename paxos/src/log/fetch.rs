@@ -16,7 +16,7 @@ use synod_core::replication::{LinkWindow, LocalLog as _, Round, SnapshotSender};
 use synod_core::{LogIndex, NodeId};
 
 use super::Epoch;
-use super::message::{Body, SlotRange, SnapshotChunk};
+use super::message::{Content, SlotRange, SnapshotChunk};
 use super::node::Node;
 use crate::Ballot;
 
@@ -37,8 +37,8 @@ pub(crate) fn fetch_votes(node: &mut Node, peer: NodeId, after: LogIndex, end: O
     node.send_now(peer, request(node, after, end, true));
 }
 
-const fn request(node: &Node, after: LogIndex, through: Option<LogIndex>, votes: bool) -> Body {
-    Body::Fetch {
+const fn request(node: &Node, after: LogIndex, through: Option<LogIndex>, votes: bool) -> Content {
+    Content::Fetch {
         after,
         through,
         votes,
@@ -220,7 +220,7 @@ impl Transfer {
                 chunk,
             };
             // Safe before any write: the snapshot is current on this disk.
-            node.send_now(to, Body::Piece(Box::new(chunk)));
+            node.send_now(to, Content::Snapshot(Box::new(chunk)));
         }
 
         // Without an answer, the snapshot was replaced. The peer asks again.
@@ -237,9 +237,9 @@ impl Transfer {
 /// takes the range for a part of phase 1 has this node's promise, which was durable before it was sent.)
 fn send_answer(node: &mut Node, to: NodeId, votes: bool, range: SlotRange) {
     if votes {
-        node.send(to, Body::Page(range));
+        node.send(to, Content::Fetched(range));
     } else {
-        node.send_now(to, Body::Page(range));
+        node.send_now(to, Content::Fetched(range));
     }
 }
 

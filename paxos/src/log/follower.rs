@@ -5,7 +5,7 @@ use synod_core::replication::{Round, has_room_to_catch_up};
 use synod_core::{Instant, LogIndex, NodeId};
 
 use super::catch_up::on_snapshot_chunk;
-use super::message::{Accept, Body, SlotRange, SnapshotChunk};
+use super::message::{Accept, Content, SlotRange, SnapshotChunk};
 use super::node::Node;
 use super::planted::planted;
 use super::voter::open_slots;
@@ -256,7 +256,7 @@ impl Follower {
         let round = self.round;
         // Safe while other writes run: the answer contains only slots that a note has marked as durable, in a ballot
         // whose promise is durable.
-        node.send_now_in_place(leader, Body::Accepted { held, round });
+        node.send_now_in_place(leader, Content::Accepted { held, round });
     }
 }
 

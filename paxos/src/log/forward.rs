@@ -5,7 +5,7 @@ use synod_core::replication::{Forward, ForwardOutcome};
 use synod_core::{LogIndex, NodeId};
 
 use super::delivery;
-use super::message::Body;
+use super::message::Content;
 use super::node::Node;
 use crate::Ballot;
 
@@ -14,16 +14,16 @@ use crate::Ballot;
 pub(crate) fn send_forwards(node: &mut Node, leader: NodeId) {
     let life = node.life;
     while let Some(forward) = node.replica.next_forward() {
-        let body = match forward {
-            Forward::Propose { first, commands } => Body::Propose {
+        let content = match forward {
+            Forward::Propose { first, commands } => Content::Propose {
                 life,
                 first,
                 commands,
             },
-            Forward::Read { ticket } => Body::Read { life, ticket },
+            Forward::Read { ticket } => Content::ReadIndex { life, ticket },
         };
         // Safe before any write: a request does not depend on the state of this node.
-        node.send_now(leader, body);
+        node.send_now(leader, content);
     }
 }
 

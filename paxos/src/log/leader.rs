@@ -10,7 +10,7 @@ use synod_core::replication::{ForwardRefusal, LocalLog as _, ReadRounds, Round, 
 use synod_core::{Instant, LogIndex, NodeId};
 
 use super::lease::LeaderLease;
-use super::message::Body;
+use super::message::Content;
 use super::node::Node;
 use super::peer::Peer;
 use super::planted::planted;
@@ -359,7 +359,7 @@ impl Leader {
         self.lease.give_up(node);
         node.has_handed_over = true;
         // Safe before any write: the successor asks for durable promises.
-        node.send_now(to, Body::TakeOver);
+        node.send_now(to, Content::TakeOver);
     }
 
     // Time.

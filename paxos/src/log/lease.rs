@@ -20,7 +20,7 @@ use core::time::Duration;
 use synod_core::replication::Round;
 use synod_core::{Instant, NodeId};
 
-use super::message::Body;
+use super::message::Content;
 use super::node::Node;
 use super::planted::planted;
 use crate::Ballot;
@@ -118,7 +118,7 @@ impl Leases {
             let nanos = self::nanos(duration);
             // Safe before any write: after a restart the voter waits as if it had granted this lease, and its
             // promise of this ballot is durable.
-            node.send_now(from, Body::Granted { round, nanos });
+            node.send_now(from, Content::LeaseGranted { round, nanos });
         }
     }
 }
@@ -169,7 +169,7 @@ impl LeaderLease {
         for peer in node.membership().voters().to_vec() {
             if peer != me {
                 // Safe before any write: a request promises nothing.
-                node.send_now(peer, Body::Lease { round, nanos });
+                node.send_now(peer, Content::LeaseRequest { round, nanos });
             }
         }
     }
@@ -182,7 +182,7 @@ impl LeaderLease {
     }
 
     /// Ends the lease like [`give_up`](Self::give_up), and returns the message for the caller to send.
-    pub(crate) fn end(&mut self, node: &Node) -> Option<Body> {
+    pub(crate) fn end(&mut self, node: &Node) -> Option<Content> {
         node.config.lease?;
         // From here on the leader answers no read by the lease: earlier grants do not count any more.
         self.asked.clear();
@@ -190,7 +190,7 @@ impl LeaderLease {
         self.round.0 += 1;
         self.quiet = Some(node.replica.now + node.rounds_with_syncs(2));
         let (round, nanos) = (self.round, 0);
-        Some(Body::Lease { round, nanos })
+        Some(Content::LeaseRequest { round, nanos })
     }
 
     /// Counts the grant of a voter.

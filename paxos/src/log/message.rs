@@ -1,4 +1,4 @@
-//! The messages between nodes.
+//! The messages between nodes. `wire.rs` has the form in which they travel.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -7,40 +7,21 @@ use bytes::Bytes;
 use synod_core::LogIndex;
 use synod_core::machine::{StorageId, Ticket};
 use synod_core::replicated_log::{Entries, SnapshotId, SnapshotMeta};
-use synod_core::replication::{
-    AppliedReports, ForwardOutcome, ForwardRefusal, Introduction, Round,
-};
+use synod_core::replication::{ForwardOutcome, ForwardRefusal, Round};
 
 use super::{Epoch, ProposalId, SlotSet, Votes};
 use crate::Ballot;
 
-/// A message, with the state of its sender.
-#[derive(Clone, PartialEq, Eq, Hash, Debug)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-pub struct Message {
-    /// The identity of the sender's storage. A node that returns with another storage has lost its promises.
-    pub generation: StorageId,
-    /// The ballot that the sender has promised. It takes part in no lower one.
-    pub ballot: Ballot,
-    /// The epoch of the sender. Its promises, proposals and votes count only for members of the same epoch.
-    pub epoch: Epoch,
-    /// The content.
-    #[doc(hidden)]
-    pub body: Body,
-}
-
-/// The content of a message.
-#[doc(hidden)]
-#[derive(Clone, PartialEq, Eq, Hash, Debug)]
-#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-pub enum Body {
+/// A message of Multi-Paxos. Each travels with the ballot and the epoch of its sender.
+#[derive(Clone, Debug)]
+pub(crate) enum Content {
     /// Asks a voter in each election round whether it is alive and content (ballot leader election of Omni-Paxos).
-    Ask {
+    HeartbeatRequest {
         /// The round of the node that asks.
         round: Round,
     },
-    /// The answer to [`Ask`](Self::Ask).
-    Beat {
+    /// The answer to [`HeartbeatRequest`](Self::HeartbeatRequest).
+    HeartbeatReply {
         /// The round of the question.
         round: Round,
         /// The sender's own ballot.
@@ -84,10 +65,10 @@ pub enum Body {
         staged: Option<(SnapshotId, u64)>,
     },
     /// The answer to [`Fetch`](Self::Fetch), with entries.
-    Page(SlotRange),
+    Fetched(SlotRange),
     /// The answer to [`Fetch`](Self::Fetch) if the slots are compacted: a chunk of the snapshot that covers them.
     /// Boxed, because it is rare and large.
-    Piece(Box<SnapshotChunk>),
+    Snapshot(Box<SnapshotChunk>),
     /// Forwards commands to the leader.
     Propose {
         /// The start of the sender's machine, which tells repeated messages from new ones.
@@ -98,7 +79,7 @@ pub enum Body {
         commands: Vec<Bytes>,
     },
     /// The answer to [`Propose`](Self::Propose).
-    Proposed {
+    ProposeReply {
         /// The life in the request.
         life: u64,
         /// The ticket of the first command.
@@ -110,14 +91,14 @@ pub enum Body {
         outcome: ForwardOutcome,
     },
     /// Asks the leader for the index of a linearizable read.
-    Read {
+    ReadIndex {
         /// The start of the sender's machine.
         life: u64,
         /// The ticket of the read.
         ticket: Ticket,
     },
-    /// The answer to [`Read`](Self::Read).
-    ReadAt {
+    /// The answer to [`ReadIndex`](Self::ReadIndex).
+    ReadIndexReply {
         /// The life in the request.
         life: u64,
         /// The ticket in the request.
@@ -130,7 +111,7 @@ pub enum Body {
     /// values in these slots.
     Offer(Entries),
     /// Durable votes of the sender in the fast ballot of the leadership.
-    Voted(Vec<Votes>),
+    FastVotes(Vec<Votes>),
     /// Asks for the last slot in which the receiver has voted: a Paxos quorum read.
     QuorumRead {
         /// The start of the sender's machine.
@@ -139,7 +120,7 @@ pub enum Body {
         round: Round,
     },
     /// The answer to [`QuorumRead`](Self::QuorumRead).
-    QuorumReadAt {
+    QuorumReadReply {
         /// The life in the request.
         life: u64,
         /// The round in the request.
@@ -150,15 +131,15 @@ pub enum Body {
         chosen: LogIndex,
     },
     /// Asks for a leader lease: the receiver lets no other node prepare for a while.
-    Lease {
+    LeaseRequest {
         /// The leader's round of requests.
         round: Round,
         /// The length of the lease in nanoseconds, from the arrival of this message; 0 if the leader gives the lease
         /// up.
         nanos: u64,
     },
-    /// The answer to [`Lease`](Self::Lease).
-    Granted {
+    /// The answer to [`LeaseRequest`](Self::LeaseRequest).
+    LeaseGranted {
         /// The round in the request.
         round: Round,
         /// The length of the lease in nanoseconds, at most as long as requested.
@@ -171,73 +152,10 @@ pub enum Body {
         through: LogIndex,
     },
     /// Tells the receiver that its storage is not the one that the sender knows. The receiver must not take part.
-    Stranger {
+    WrongStorage {
         /// The identity of the known storage.
         known: StorageId,
     },
-}
-
-impl Body {
-    /// Returns a proposal whose reserved `ticket` says that `commands` encode another message.
-    pub(crate) const fn reserved(ticket: Ticket, commands: Vec<Bytes>) -> Self {
-        Self::Propose {
-            life: 0,
-            first: ticket,
-            commands,
-        }
-    }
-
-    /// Returns the commands of this message, if it is a proposal with the reserved `ticket`.
-    #[inline]
-    pub(crate) fn to_reserved(&self, ticket: Ticket) -> Option<&[Bytes]> {
-        let Self::Propose {
-            first, commands, ..
-        } = self
-        else {
-            return None;
-        };
-        (*first == ticket).then_some(commands)
-    }
-
-    /// Returns the message in which a node introduces itself, the first on every link: a [`Propose`](Self::Propose) with
-    /// [`Introduction::TICKET`].
-    #[must_use]
-    pub fn introduction(said: &Introduction) -> Self {
-        Self::reserved(Introduction::TICKET, said.to_commands())
-    }
-
-    /// Returns the introduction in this message, if it is one.
-    #[inline]
-    #[must_use]
-    pub fn to_introduction(&self) -> Option<Introduction> {
-        Introduction::from_commands(self.to_reserved(Introduction::TICKET)?)
-    }
-
-    /// Returns the message in which a follower reports its applied index: a [`Propose`](Self::Propose) with
-    /// [`AppliedReports::TICKET`], no commands, and the index in place of `life`.
-    #[must_use]
-    pub const fn applied_report(applied: LogIndex) -> Self {
-        Self::Propose {
-            life: applied.0,
-            first: AppliedReports::TICKET,
-            commands: Vec::new(),
-        }
-    }
-
-    /// Returns the applied index in this message, if it is a report.
-    #[inline]
-    #[must_use]
-    pub const fn to_applied_report(&self) -> Option<LogIndex> {
-        if let Self::Propose {
-            life,
-            first: AppliedReports::TICKET,
-            ..
-        } = self
-        {
-            return Some(LogIndex(*life));
-        }
-        None
-    }
 }
 
 /// Entries for a follower to accept, or none.
@@ -290,102 +208,86 @@ pub struct SnapshotChunk {
     pub chunk: Bytes,
 }
 
-impl Message {
-    /// Returns whether a correct node could send this message: its numbers leave room to count on, and no vote has a
-    /// later ballot than the promised one.
-    #[inline]
-    pub(crate) fn is_plausible(&self) -> bool {
-        // A match of all messages is an indirect jump. For the two of normal operation, the compiler reduces it to a
-        // comparison here.
-        if matches!(self.body, Body::Accept(_) | Body::Accepted { .. }) {
-            self.passes_checks()
-        } else {
-            self.passes_checks_out_of_line()
-        }
-    }
-
-    #[inline(never)]
-    fn passes_checks_out_of_line(&self) -> bool {
-        self.passes_checks()
-    }
-
+impl Content {
+    /// Returns whether a correct node could send this message with this promise and epoch: its numbers leave room to
+    /// count on, and no vote has a later ballot than the promised one.
     #[inline(always)]
-    fn passes_checks(&self) -> bool {
+    pub(crate) fn is_plausible(&self, promised: Ballot, epoch: Epoch) -> bool {
         /// Greater than any number in practice, and far below the greatest `u64`.
         const LIMIT: u64 = Ballot::LAST_ROUND;
-        let ballots = match &self.body {
-            Body::Beat {
+        let ballots = match self {
+            Self::HeartbeatReply {
                 stands, follows, ..
             } => stands.round.max(follows.round),
-            Body::Accept(accept) => {
-                let own = accept.entries.is_empty()
-                    || Ballot::from(accept.entries.stamp()) == self.ballot;
+            Self::Accept(accept) => {
+                let own =
+                    accept.entries.is_empty() || Ballot::from(accept.entries.stamp()) == promised;
                 if !own {
                     return false;
                 }
                 0
             }
-            Body::Promise(range) | Body::Page(range) => {
-                if !range.is_plausible(self.ballot) {
+            Self::Promise(range) | Self::Fetched(range) => {
+                if !range.is_plausible(promised) {
                     return false;
                 }
                 0
             }
-            Body::Offer(entries) => {
-                let own = Ballot::from(entries.stamp()) == self.ballot.as_fast();
+            Self::Offer(entries) => {
+                let own = Ballot::from(entries.stamp()) == promised.as_fast();
                 if !own || entries.is_empty() || !are_named(entries) {
                     return false;
                 }
                 0
             }
-            Body::Ask { .. }
-            | Body::TakeOver
-            | Body::Prepare { .. }
-            | Body::Nack
-            | Body::Accepted { .. }
-            | Body::Fetch { .. }
-            | Body::Piece(_)
-            | Body::Propose { .. }
-            | Body::Proposed { .. }
-            | Body::Read { .. }
-            | Body::ReadAt { .. }
-            | Body::Voted(_)
-            | Body::QuorumRead { .. }
-            | Body::QuorumReadAt { .. }
-            | Body::Lease { .. }
-            | Body::Granted { .. }
-            | Body::Fill { .. }
-            | Body::Stranger { .. } => 0,
+            Self::HeartbeatRequest { .. }
+            | Self::TakeOver
+            | Self::Prepare { .. }
+            | Self::Nack
+            | Self::Accepted { .. }
+            | Self::Fetch { .. }
+            | Self::Snapshot(_)
+            | Self::Propose { .. }
+            | Self::ProposeReply { .. }
+            | Self::ReadIndex { .. }
+            | Self::ReadIndexReply { .. }
+            | Self::FastVotes(_)
+            | Self::QuorumRead { .. }
+            | Self::QuorumReadReply { .. }
+            | Self::LeaseRequest { .. }
+            | Self::LeaseGranted { .. }
+            | Self::Fill { .. }
+            | Self::WrongStorage { .. } => 0,
         };
-        let greatest = self.greatest().max(self.epoch.0);
+        let greatest = self.greatest().max(epoch.0);
         // Only classic ballots are promised by themselves.
-        !self.ballot.is_fast() && self.ballot.round.max(ballots).max(greatest) <= LIMIT
+        !promised.is_fast() && promised.round.max(ballots).max(greatest) <= LIMIT
     }
 
     /// Returns the greatest slot or counter in the message.
     #[inline(always)]
     fn greatest(&self) -> u64 {
-        match &self.body {
-            Body::Ask { round } | Body::Beat { round, .. } => round.0,
-            Body::Prepare { after } => after.0,
-            Body::Promise(range) | Body::Page(range) => {
+        match self {
+            Self::HeartbeatRequest { round } | Self::HeartbeatReply { round, .. } => round.0,
+            Self::Prepare { after } => after.0,
+            Self::Promise(range) | Self::Fetched(range) => {
                 range.through.0.max(range.chosen.0).max(range.last.0)
             }
-            Body::Accept(accept) => {
+            Self::Accept(accept) => {
                 let entries = &accept.entries;
                 let slots = entries.last().0.max(entries.first().0);
                 let slots = slots.max(accept.chosen.0).max(accept.pushed.0);
                 let slots = slots.max(accept.fast.map_or(0, |first| first.0));
                 slots.max(accept.round.0)
             }
-            Body::Offer(entries) => entries.last().0.max(entries.first().0),
-            Body::Voted(votes) => votes
+            Self::Offer(entries) => entries.last().0.max(entries.first().0),
+            Self::FastVotes(votes) => votes
                 .iter()
                 .map(|run| run.last().0.max(run.first.0))
                 .max()
                 .unwrap_or(0),
-            Body::Accepted { held, round } => held.last().0.max(round.0),
-            Body::Fetch {
+            Self::Accepted { held, round } => held.last().0.max(round.0),
+            Self::Fetch {
                 after,
                 through,
                 staged,
@@ -395,27 +297,29 @@ impl Message {
                 let through = through.map_or(0, |through| through.0);
                 after.0.max(through).max(staged)
             }
-            Body::Piece(chunk) => {
+            Self::Snapshot(chunk) => {
                 let end = chunk.offset.max(chunk.meta.size);
                 end.max(chunk.meta.index().0).max(chunk.meta.stamp.number)
             }
-            Body::Propose { first, .. } => first.0,
-            Body::Proposed { first, outcome, .. } => match outcome {
+            Self::Propose { first, .. } => first.0,
+            Self::ProposeReply { first, outcome, .. } => match outcome {
                 ForwardOutcome::Accepted(index) => index.0.max(first.0),
                 ForwardOutcome::Refused(_) | ForwardOutcome::Unknown => first.0,
             },
             // Tickets of reads are only compared.
-            Body::ReadAt { index, .. } => index.map_or(0, |at| at.0),
-            Body::QuorumRead { round, .. } => round.0,
-            Body::QuorumReadAt {
+            Self::ReadIndexReply { index, .. } => index.map_or(0, |at| at.0),
+            Self::QuorumRead { round, .. } => round.0,
+            Self::QuorumReadReply {
                 round,
                 last,
                 chosen,
                 ..
             } => round.0.max(last.0).max(chosen.0),
-            Body::Lease { round, nanos } | Body::Granted { round, nanos } => round.0.max(*nanos),
-            Body::Fill { through } => through.0,
-            Body::TakeOver | Body::Nack | Body::Read { .. } | Body::Stranger { .. } => 0,
+            Self::LeaseRequest { round, nanos } | Self::LeaseGranted { round, nanos } => {
+                round.0.max(*nanos)
+            }
+            Self::Fill { through } => through.0,
+            Self::TakeOver | Self::Nack | Self::ReadIndex { .. } | Self::WrongStorage { .. } => 0,
         }
     }
 }

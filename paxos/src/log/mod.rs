@@ -110,15 +110,17 @@ mod slots;
 mod stop;
 mod voter;
 mod window;
+mod wire;
 
 pub use config::{Config, ConfigBuilder};
 pub use error::{ConfigError, RestoreError};
 pub use event::{Event, PaxosEvent};
 pub use membership::{Epoch, Membership};
-pub use message::{Accept, Body, Message, SlotRange, SnapshotChunk};
+pub use message::{Accept, SlotRange, SnapshotChunk};
 pub use multi::MultiPaxos;
 pub use proposal::{ProposalId, Votes};
 pub use slot_set::SlotSet;
+pub use wire::{Body, Message};
 
 // Names under which items were released earlier.
 #[doc(hidden)]

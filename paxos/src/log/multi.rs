@@ -7,9 +7,7 @@ use synod_core::machine::{
     ClusterKey, Envelope, Link, LinkId, LoadId, Output, OutputSink, Ticket, Wake, WriteId,
 };
 use synod_core::replicated_log::{LogCommand, LogLoad, LogLoaded, LogRecord, Restored};
-use synod_core::replication::{
-    Identified as _, ReplicaNode as _, Standing, StandingNode as _, drain_replica,
-};
+use synod_core::replication::{ReplicaMessage, ReplicaNode as _, StandingNode as _, drain_replica};
 use synod_core::{Instant, Machine, NodeId, Refusal, Rejected};
 
 use super::elect::Election;
@@ -18,12 +16,13 @@ use super::follower::Follower;
 use super::forward::send_forwards;
 use super::leader::Leader;
 use super::lease::Leases;
+use super::message::Content;
 use super::node::{Node, Note, Replica};
 use super::prepare::Candidate;
 use super::quorum_read::QuorumReads;
 use super::removal::Removal;
 use super::voter::choose_decided;
-use super::{Body, Config, Epoch, Event, Message, RestoreError, delivery, restore};
+use super::{Config, Epoch, Event, Message, RestoreError, delivery, restore};
 
 mod change;
 mod dispatch;
@@ -142,7 +141,7 @@ impl MultiPaxos {
             Note::Installed(index) => node.replica.pipeline.installed(index),
             Note::Refused { ballot, to } if ballot == node.promised => {
                 // Safe while other writes run: the promise was written earlier.
-                node.send_now(to, Body::Nack);
+                node.send_now(to, Content::Nack);
             }
             Note::Voted { ballot, votes } if ballot == node.promised => {
                 let me = node.id();
@@ -187,7 +186,7 @@ impl MultiPaxos {
         let heartbeat = self.node.config.timing.heartbeat;
         self.review_standing();
         self.node.report_applied(heartbeat, |node, applied| {
-            node.message(Body::applied_report(applied))
+            node.replica_message(ReplicaMessage::Applied(applied))
         });
         offers::flush(&mut self.node, &mut self.role);
         let (node, role) = (&mut self.node, &mut self.role);
@@ -250,7 +249,7 @@ impl MultiPaxos {
                 Role::Follower(_) | Role::Candidate(_) => {
                     if let Some(leader) = node.replica.leader {
                         // Safe before any write: a request promises nothing.
-                        node.send_now(leader, Body::Fill { through });
+                        node.send_now(leader, Content::Fill { through });
                     }
                 }
             }
@@ -314,46 +313,16 @@ impl Machine for MultiPaxos {
 
     fn step(&mut self, now: Instant, envelope: Envelope<Message>) {
         self.see(now);
-        let is_current = self.node.replica.is_current(&envelope);
-        let (from, message) = (envelope.from, &envelope.message);
-        if self.node.replica.stopped || !is_current {
+        if self.node.replica.stopped || !self.node.replica.is_current(&envelope) {
             return self.node.replica.drop_message();
         }
-        if let Some(said) = message.body.to_introduction() {
-            self.node.on_introduction(from, &said);
-            return self.restart_replaced_peer();
+        // A match of all messages is an indirect jump. For the two of normal operation, the
+        // compiler reduces it to a comparison here.
+        if envelope.message.body.is_frequent() {
+            self.receive(envelope.from, envelope.message);
+        } else {
+            self.receive_out_of_line(envelope.from, envelope.message);
         }
-        if let Some(applied) = message.body.to_applied_report() {
-            return self.node.replica.reports.record(from, applied);
-        }
-        if let Some(commands) = message.body.to_reserved(Standing::TICKET) {
-            self.node.on_standing(from, commands);
-            self.review_standing();
-            return self.restart_replaced_peer();
-        }
-        if !message.is_plausible() {
-            return self.node.replica.drop_message();
-        }
-        // An older copy may fetch chosen entries from any node.
-        let answers = !matches!(
-            message.body,
-            Body::Stranger { .. } | Body::Page(_) | Body::Piece(_)
-        );
-        let stranger = |node: &Node, known| answers.then(|| node.message(Body::Stranger { known }));
-        if !self.node.admits(from, message.generation, stranger) {
-            return;
-        }
-        self.restart_replaced_peer();
-        if self.is_of_epoch(from, message) {
-            let ballot = message.ballot;
-            // The two messages of normal operation are handled here, which saves a copy.
-            match envelope.message.body {
-                Body::Accept(accept) => self.on_accept(from, ballot, accept),
-                Body::Accepted { held, round } => self.on_accepted(from, ballot, &held, round),
-                _ => self.on_message(from, envelope.message),
-            }
-        }
-        self.follow_configuration();
     }
 
     fn receiving(&mut self, now: Instant, peer: NodeId, link: LinkId) {

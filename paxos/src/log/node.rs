@@ -1,15 +1,17 @@
 //! The state that a node has in every role: a [`Replica`], the promise, and the slots that it holds.
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::time::Duration;
 
 use synod_core::machine::{Ticket, TicketRange};
 use synod_core::replicated_log::{Entries, LogEvent, LogRecord};
-use synod_core::replication::{Introduction, LocalLog as _, ReplicaNode};
+use synod_core::replication::{Introduction, LocalLog as _, ReplicaMessage, ReplicaNode};
 use synod_core::{Instant, LogIndex, NodeId, Refusal};
 
 use super::fast::FastRounds;
 use super::membership::OpenConfigs;
+use super::message::Content;
 use super::planted::planted;
 use super::record::HardState;
 use super::slots::Slots;
@@ -149,7 +151,15 @@ impl Node {
 
     // Messages.
 
-    pub(crate) fn message(&self, body: Body) -> Message {
+    pub(crate) fn message(&self, content: Content) -> Message {
+        self.with_header(Body::from_content(content))
+    }
+
+    pub(crate) fn replica_message(&self, message: ReplicaMessage) -> Message {
+        self.with_header(Body::from_replica(message))
+    }
+
+    fn with_header(&self, body: Body) -> Message {
         Message {
             generation: self.replica.storage(),
             ballot: self.promised,
@@ -159,22 +169,23 @@ impl Node {
     }
 
     /// Sends a message when everything written so far is durable. This is the default.
-    pub(crate) fn send(&mut self, to: NodeId, body: Body) {
-        self.replica.send(to, self.message(body));
+    pub(crate) fn send(&mut self, to: NodeId, content: Content) {
+        self.replica.send(to, self.message(content));
     }
 
     /// Sends a message without waiting for a write. Each caller says why that is safe.
     ///
     /// The ballot in the message may not be durable yet. A receiver concludes from it only that a node prepares, and
     /// may try a higher ballot.
-    pub(crate) fn send_now(&mut self, to: NodeId, body: Body) {
-        self.send_now_in_place(to, body);
+    pub(crate) fn send_now(&mut self, to: NodeId, content: Content) {
+        self.send_now_in_place(to, content);
     }
 
     /// Like [`send_now`](Self::send_now), but inlined, so that the caller builds the message in the outbox.
     #[inline(always)]
-    pub(crate) fn send_now_in_place(&mut self, to: NodeId, body: Body) {
+    pub(crate) fn send_now_in_place(&mut self, to: NodeId, content: Content) {
         let (generation, ballot, epoch) = (self.replica.storage(), self.promised, self.epoch());
+        let body = Body::from_content(content);
         self.replica.send_now_with(to, || Message {
             generation,
             ballot,
@@ -184,11 +195,11 @@ impl Node {
     }
 
     /// Sends a message like [`send_now`](Self::send_now), as a member of an epoch that has ended here.
-    pub(crate) fn send_as(&mut self, epoch: Epoch, to: NodeId, body: Body) {
+    pub(crate) fn send_as(&mut self, epoch: Epoch, to: NodeId, content: Content) {
         if self.replica.is_founded {
             let message = Message {
                 epoch,
-                ..self.message(body)
+                ..self.message(content)
             };
             self.replica.send_now(to, message);
         }
@@ -403,7 +414,7 @@ impl ReplicaNode for Node {
     }
 
     fn introduction_message(&self, said: &Introduction) -> Message {
-        self.message(Body::introduction(said))
+        self.replica_message(ReplicaMessage::Introduction(Box::new(said.clone())))
     }
 
     fn write_state(&mut self) {

@@ -14,7 +14,7 @@ use super::SlotSet;
 use super::catch_up::learn;
 use super::fast::{Reports, Rule};
 use super::fetch::{self, MAX_READS};
-use super::message::{Body, SlotRange};
+use super::message::{Content, SlotRange};
 use super::node::Node;
 use super::planted::planted;
 use super::stop;
@@ -182,10 +182,10 @@ impl Candidate {
                 self.request_more(node, position);
             } else if self.waited == 0 || node.promise_durable {
                 // Otherwise the first request still waits for the disk, and copies would gather.
-                let body = Body::Prepare {
+                let content = Content::Prepare {
                     after: node.chosen(),
                 };
-                node.send(acceptor.id, body);
+                node.send(acceptor.id, content);
             }
         }
     }
@@ -199,7 +199,7 @@ impl Candidate {
             } else {
                 node.send(
                     peer,
-                    Body::Prepare {
+                    Content::Prepare {
                         after: node.chosen(),
                     },
                 );

@@ -21,7 +21,7 @@ use synod_core::replication::Round;
 use synod_core::{Instant, LogIndex, NodeId, Refusal};
 use synod_quorum::{Tally, Verdict};
 
-use super::message::Body;
+use super::message::Content;
 use super::node::Node;
 use super::planted::planted;
 
@@ -150,7 +150,7 @@ impl QuorumReads {
     fn ask(&self, node: &mut Node, peer: NodeId) {
         let (life, round) = (node.life, self.round);
         // Safe before any write: a request promises nothing.
-        node.send_now(peer, Body::QuorumRead { life, round });
+        node.send_now(peer, Content::QuorumRead { life, round });
     }
 
     /// Repeats the request to all voters that have not answered.
@@ -353,7 +353,7 @@ pub(crate) fn on_request(node: &mut Node, from: NodeId, life: u64, round: Round)
     // Safe before any write: see `last_vote`.
     node.send_now(
         from,
-        Body::QuorumReadAt {
+        Content::QuorumReadReply {
             life,
             round,
             last,

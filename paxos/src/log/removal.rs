@@ -12,7 +12,7 @@ use synod_core::replication::Round;
 use synod_core::{Instant, LogIndex, NodeId};
 
 use super::PaxosEvent;
-use super::message::Body;
+use super::message::Content;
 use super::node::Node;
 
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
@@ -67,7 +67,7 @@ impl Removal {
         for voter in node.membership().voters().to_vec() {
             if !self.heard.contains(&voter) {
                 // Safe before any write: a question promises nothing, and the epoch that it names has begun.
-                node.send_now(voter, Body::Ask { round: Round(0) });
+                node.send_now(voter, Content::HeartbeatRequest { round: Round(0) });
             }
         }
     }

@@ -9,7 +9,7 @@ use synod_core::{LogIndex, NodeId};
 use synod_quorum::NodeSet;
 
 use super::fast::window_end;
-use super::message::Body;
+use super::message::Content;
 use super::node::{Node, Note};
 use super::planted::planted;
 use super::proposal::{ProposalId, Votes};
@@ -47,7 +47,7 @@ pub(crate) fn offer(node: &mut Node, entries: &Entries) {
     for to in node.membership().voters().to_vec() {
         if to != node.id() {
             // Safe before any write: an offer names a value and its slot, and promises nothing.
-            node.send_now(to, Body::Offer(entries.clone()));
+            node.send_now(to, Content::Offer(entries.clone()));
         }
     }
     if node.is_voter() {
@@ -122,9 +122,9 @@ fn announce(node: &mut Node, votes: Vec<Votes>) {
             continue;
         }
         if planted!(node, FastVoteUnwritten) {
-            node.send_now(to, Body::Voted(votes.clone()));
+            node.send_now(to, Content::FastVotes(votes.clone()));
         } else {
-            node.send(to, Body::Voted(votes.clone()));
+            node.send(to, Content::FastVotes(votes.clone()));
         }
     }
     let ballot = node.promised;
@@ -163,13 +163,13 @@ fn announce_again(node: &mut Node, from: NodeId, offered: &Entries, slots: &[Log
     {
         if to != me && !durable.is_empty() {
             // Safe while other writes run: these votes are known to be durable.
-            node.send_now(to, Body::Voted(durable.clone()));
+            node.send_now(to, Content::FastVotes(durable.clone()));
         }
     }
     if leads && from != me {
         for value in values {
             // Safe before any write: the message says what was offered, and nothing of a vote.
-            node.send_now(from, Body::Offer(value));
+            node.send_now(from, Content::Offer(value));
         }
     }
     // These votes were cast before a restart, or are being written. They count once they are durable. One note serves

@@ -4,7 +4,8 @@ use synod_core::machine::Ticket;
 use synod_core::replication::ServingNode;
 use synod_core::{LogIndex, NodeId};
 
-use crate::message::{Body, ForwardRefusal, Message};
+use crate::Message;
+use crate::message::{Content, ForwardRefusal};
 use crate::node::Node;
 use crate::planted::planted;
 
@@ -24,7 +25,7 @@ impl ServingNode for Node {
         ticket: Ticket,
         index: Result<LogIndex, ForwardRefusal>,
     ) -> Message {
-        self.message(Body::ReadAt {
+        self.message(Content::ReadIndexReply {
             life,
             ticket,
             index,

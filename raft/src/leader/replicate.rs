@@ -10,7 +10,7 @@ use synod_core::replication::LeaderLogNode as _;
 use synod_core::{Instant, LogIndex, NodeId};
 
 use super::{Leader, quiescence, snapshots};
-use crate::message::{Append, Body, SnapshotChunk};
+use crate::message::{Append, Content, SnapshotChunk};
 use crate::node::Node;
 use crate::planted::planted;
 use crate::progress::{Mode, Peer};
@@ -144,7 +144,7 @@ impl Leader {
                 round,
             };
             // Safe before any write: a snapshot holds only entries that are committed and durable.
-            node.send_now(peer.id, Body::Snapshot(Box::new(chunk)));
+            node.send_now(peer.id, Content::InstallSnapshot(Box::new(chunk)));
         }
     }
 
@@ -264,7 +264,7 @@ fn send_append(node: &mut Node, peer: &mut Peer, before: Term, entries: Entries,
         round,
     };
     // Safe for the reasons at `send_entries`.
-    node.send_now_in_place(peer.id, Body::Append(append));
+    node.send_now_in_place(peer.id, Content::AppendEntries(append));
 }
 
 /// Sends an append without entries: a heartbeat, a probe, the announcement of a commit, or the request to confirm a

@@ -6,7 +6,7 @@ use core::cmp::Reverse;
 use synod_core::{Instant, NodeId, Refusal};
 
 use super::voters::has_caught_up;
-use crate::Body;
+use crate::message::Content;
 use crate::node::Node;
 use crate::progress::Peer;
 
@@ -49,7 +49,7 @@ impl Transfer {
         if !self.is_requested && peers.iter().any(has_log) {
             self.is_requested = true;
             // Safe before any write: a voter may start an election at any time.
-            node.send_now(self.to, Body::TIMEOUT_NOW);
+            node.send_now(self.to, Content::TimeoutNow);
         }
     }
 }

@@ -3,95 +3,174 @@
 use alloc::format;
 use alloc::vec::Vec;
 
+use bytes::Bytes;
 use synod_core::NodeId;
 use synod_core::machine::{Ticket, TicketRange};
-use synod_core::replication::{Identified as _, Introduction, ServingNode as _, StandingNode as _};
+use synod_core::replication::{
+    Decoded, Identified as _, ReplicaMessage, ReplicaNode as _, ServingNode as _, StandingNode as _,
+};
 use synod_quorum::Verdict;
 
 use super::{Raft, Role};
 use crate::follower::Follower;
 use crate::leader::{quiescence, read_index};
-use crate::message::{ForwardOutcome, ForwardRefusal};
+use crate::message::{Content, ForwardOutcome, ForwardRefusal};
 use crate::node::Node;
-use crate::{Body, Extension, Message, Round, Term, election};
+use crate::{Extension, Message, Round, Term, election};
 
 impl Raft {
     #[inline(never)]
-    pub(super) fn on_message(&mut self, from: NodeId, message: Message) {
-        let term = message.term;
-        let stale = term < self.node.term;
-        match message.body {
-            Body::Stranger { known } => {
-                if !self.node.on_stranger(from, known) {
-                    self.node.replica.drop_message();
+    pub(super) fn receive_out_of_line(&mut self, from: NodeId, message: Message) {
+        self.receive(from, message);
+    }
+
+    /// Decodes a message, checks it and the storage of its sender, and handles it.
+    #[inline(always)]
+    pub(super) fn receive(&mut self, from: NodeId, message: Message) {
+        let Message {
+            generation,
+            term,
+            body,
+        } = message;
+        let content = match body.decode() {
+            Decoded::Protocol(content) if content.is_plausible(term) => content,
+            Decoded::Replica(message) => return self.on_replica_message(from, message),
+            Decoded::Protocol(_) | Decoded::Unreadable => return self.node.replica.drop_message(),
+        };
+
+        let is_answered = match &content {
+            Content::WrongStorage { .. } => false,
+            // An older copy may receive a snapshot from any node.
+            Content::Extension(extension) => !matches!(**extension, Extension::Chunk { .. }),
+            _ => true,
+        };
+        let refusal =
+            |node: &Node, known| is_answered.then(|| node.message(Content::WrongStorage { known }));
+        if !self.node.admits(from, generation, refusal) {
+            return;
+        }
+        self.reset_replaced_peer();
+
+        match content {
+            // The two messages of normal operation skip the checks for other terms.
+            Content::AppendEntries(append) if term == self.node.term => {
+                if let Some((follower, node)) = self.follow_leader(from, term) {
+                    follower.on_append(node, append);
                 }
             }
-            Body::Propose {
-                first: Extension::TICKET,
-                commands,
-                ..
-            } => match Extension::from_commands(&commands) {
-                Ok(extension) if extension.is_plausible(term) => {
-                    self.on_extension(from, term, extension)
-                }
-                Ok(_) | Err(_) => self.node.replica.drop_message(),
-            },
-            Body::Vote { pre: true, .. } if self.awaits_disks() => {}
-            Body::Vote { pre: true, last } => {
+            Content::AppendAccepted { matched, round } if term == self.node.term => {
+                self.on_appended(from, matched, round);
+            }
+            content => self.on_message(from, term, content),
+        }
+    }
+
+    /// Handles a message that `from` has sent in `term`. The first arm that fits decides.
+    #[inline(never)]
+    fn on_message(&mut self, from: NodeId, term: Term, content: Content) {
+        let is_stale = term < self.node.term;
+        let life = self.node.replica.identity.life();
+        match content {
+            // Elections.
+            Content::PreVote { .. } if self.awaits_disks() => {}
+            Content::PreVote { last } => {
                 self.wake();
                 let led = self.is_led();
                 election::on_pre_vote(&mut self.node, from, term, last, led);
             }
-            Body::Vote { pre: false, .. } if stale => {
-                let body = Body::Voted {
-                    pre: false,
+            // A peer in an earlier term grants a pre-vote in that term, so a stale answer counts.
+            Content::PreVoteReply { candidacy, granted } => {
+                self.observe_term(term);
+                self.on_voted(from, true, candidacy, granted);
+            }
+            Content::RequestVote { .. } if is_stale => {
+                let refusal = Content::RequestVoteReply {
                     candidacy: term,
                     granted: false,
                 };
-                self.node.send(from, body);
+                self.node.send(from, refusal);
             }
             // A server that was partitioned or removed must not depose a live leader (dissertation §4.2.3).
-            Body::Vote { pre: false, .. } if term > self.node.term && self.is_led() => {
+            Content::RequestVote { .. } if term > self.node.term && self.is_led() => {
                 self.node.replica.drop_message();
             }
-            Body::TIMEOUT_NOW
+            Content::RequestVote { last } => {
+                self.observe_term(term);
+                self.on_vote(from, last);
+            }
+            Content::RequestVoteReply { .. } if is_stale => self.node.replica.drop_message(),
+            Content::RequestVoteReply { candidacy, granted } => {
+                self.observe_term(term);
+                self.on_voted(from, false, candidacy, granted);
+            }
+            Content::TimeoutNow
                 if term == self.node.term && self.node.replica.leader == Some(from) =>
             {
-                self.take_over()
+                self.take_over();
             }
-            // A peer in an earlier term grants a pre-vote in that term.
-            Body::Voted {
-                pre: true,
-                candidacy,
-                granted,
-            } if stale => {
-                self.on_voted(from, true, candidacy, granted);
+            Content::TimeoutNow => {
+                self.observe_term(term);
+                self.node.replica.drop_message();
             }
-            Body::Append(_) | Body::Snapshot(_) if stale => {
+
+            // Replication.
+            Content::AppendEntries(_) | Content::InstallSnapshot(_) if is_stale => {
                 // Answer the message instead of dropping it: a leader of an earlier term must learn of the later one,
                 // or the two nodes would ignore each other forever.
                 self.node.depose(from);
             }
-            Body::Propose {
+            Content::AppendEntries(append) => {
+                if let Some((follower, node)) = self.follow_leader(from, term) {
+                    follower.on_append(node, append);
+                }
+            }
+            Content::InstallSnapshot(chunk) => {
+                if let Some((follower, node)) = self.follow_leader(from, term) {
+                    follower.on_snapshot(node, *chunk);
+                }
+            }
+            Content::AppendAccepted { .. }
+            | Content::AppendRejected { .. }
+            | Content::SnapshotReceived { .. }
+                if is_stale =>
+            {
+                self.node.replica.drop_message();
+            }
+            Content::AppendAccepted { matched, round } => {
+                self.observe_term(term);
+                self.on_appended(from, matched, round);
+            }
+            Content::AppendRejected { asked, hint, round } => {
+                self.observe_term(term);
+                match &mut self.role {
+                    Role::Leader(leader) => {
+                        leader.on_conflict(&mut self.node, from, asked, hint, round);
+                    }
+                    Role::Follower(_) | Role::Candidate(_) => self.node.replica.drop_message(),
+                }
+            }
+            Content::SnapshotReceived { id, offset, round } => {
+                self.observe_term(term);
+                match &mut self.role {
+                    Role::Leader(leader) => {
+                        leader.on_snapshot_got(&mut self.node, from, (id, offset), round);
+                    }
+                    Role::Follower(_) | Role::Candidate(_) => self.node.replica.drop_message(),
+                }
+            }
+
+            // Requests of clients that a follower has forwarded.
+            Content::Propose {
                 life,
                 first,
                 commands,
-            } if stale => {
+            } if is_stale => {
                 // This may be a repeated message, whose commands this node has appended while it led an earlier term.
                 // To append them again would create a second entry for each. The follower that reads this answer learns
                 // of the later term first, and has given up its requests to the old leader by then.
-                let count = u32::try_from(commands.len()).unwrap_or(u32::MAX);
-                self.node.send(
-                    from,
-                    Body::Proposed {
-                        life,
-                        first,
-                        count,
-                        outcome: ForwardOutcome::Unknown,
-                    },
-                );
+                self.answer_proposal(from, life, first, &commands, ForwardOutcome::Unknown);
             }
-            Body::Propose {
+            Content::Propose {
                 life,
                 first,
                 commands,
@@ -99,35 +178,40 @@ impl Raft {
                 self.observe_term(term);
                 self.on_propose(from, life, first, commands);
             }
-            Body::Read { life, ticket } => {
+            Content::ReadIndex { life, ticket } => {
                 self.observe_term(term);
                 self.on_read(from, life, ticket);
             }
-            Body::Proposed {
-                life,
+            // These answer an earlier start of this node.
+            Content::ProposeReply { life: asker, .. }
+            | Content::ReadIndexReply { life: asker, .. }
+                if asker != life =>
+            {
+                self.node.replica.drop_message();
+            }
+            Content::ProposeReply {
                 first,
                 count,
                 outcome,
-            } if life == self.node.replica.identity.life() => {
+                ..
+            } => {
                 self.observe_term(term);
                 let tickets = TicketRange { first, count };
-                let replica = &mut self.node.replica;
-                replica.on_proposed(term.stamp(), tickets, outcome);
+                self.node
+                    .replica
+                    .on_proposed(term.stamp(), tickets, outcome);
             }
-            Body::ReadAt {
-                life,
-                ticket,
-                index,
-            } if life == self.node.replica.identity.life() => {
+            Content::ReadIndexReply { ticket, index, .. } => {
                 self.observe_term(term);
                 self.node.replica.on_read_at(ticket, index);
             }
-            Body::Proposed { .. } | Body::ReadAt { .. } => self.node.replica.drop_message(),
-            body if stale => {
-                drop(body);
-                self.node.replica.drop_message();
+
+            Content::WrongStorage { known } => {
+                if !self.node.on_stranger(from, known) {
+                    self.node.replica.drop_message();
+                }
             }
-            body => self.on_current(from, term, body),
+            Content::Extension(extension) => self.on_extension(from, term, *extension),
         }
     }
 
@@ -208,68 +292,8 @@ impl Raft {
         }
     }
 
-    /// Handles a message of the current term or a later one.
-    fn on_current(&mut self, from: NodeId, term: Term, body: Body) {
-        match body {
-            Body::Vote { last, .. } => {
-                self.observe_term(term);
-                self.on_vote(from, last);
-            }
-            Body::Voted {
-                pre,
-                candidacy,
-                granted,
-            } => {
-                self.observe_term(term);
-                self.on_voted(from, pre, candidacy, granted);
-            }
-            Body::Append(append) => {
-                if let Some((follower, node)) = self.follow_leader(from, term) {
-                    follower.on_append(node, append);
-                }
-            }
-            Body::Snapshot(snapshot) => {
-                if let Some((follower, node)) = self.follow_leader(from, term) {
-                    follower.on_snapshot(node, *snapshot);
-                }
-            }
-            Body::Appended { matched, round } => {
-                self.observe_term(term);
-                self.on_appended(from, matched, round);
-            }
-            Body::Conflict { asked, hint, round } => {
-                self.observe_term(term);
-                match &mut self.role {
-                    Role::Leader(leader) => {
-                        leader.on_conflict(&mut self.node, from, asked, hint, round);
-                    }
-                    Role::Follower(_) | Role::Candidate(_) => self.node.replica.drop_message(),
-                }
-            }
-            Body::SnapshotGot { id, offset, round } => {
-                self.observe_term(term);
-                match &mut self.role {
-                    Role::Leader(leader) => {
-                        leader.on_snapshot_got(&mut self.node, from, (id, offset), round);
-                    }
-                    Role::Follower(_) | Role::Candidate(_) => self.node.replica.drop_message(),
-                }
-            }
-            Body::Propose { .. }
-            | Body::Proposed { .. }
-            | Body::Read { .. }
-            | Body::ReadAt { .. }
-            | Body::Stranger { .. } => unreachable!("handled for every term"),
-        }
-    }
-
     #[inline]
-    pub(super) fn on_appended(
-        &mut self,
-        from: NodeId,
-        matched: synod_core::LogIndex,
-        round: Round,
-    ) {
+    fn on_appended(&mut self, from: NodeId, matched: synod_core::LogIndex, round: Round) {
         match &mut self.role {
             Role::Leader(leader) => {
                 self.node.note_acknowledged(from, matched);
@@ -282,11 +306,7 @@ impl Raft {
     /// Returns this node as a follower of `from`, the leader of `term`. If the term has another leader, stops this node
     /// and returns `None`.
     #[inline(always)]
-    pub(super) fn follow_leader(
-        &mut self,
-        from: NodeId,
-        term: Term,
-    ) -> Option<(&mut Follower, &mut Node)> {
+    fn follow_leader(&mut self, from: NodeId, term: Term) -> Option<(&mut Follower, &mut Node)> {
         let node = &self.node;
         let rival = match &self.role {
             Role::Leader(_) => Some(node.replica.id()),
@@ -344,11 +364,10 @@ impl Raft {
         self.count_votes(verdict);
     }
 
-    fn on_propose(&mut self, from: NodeId, life: u64, first: Ticket, commands: Vec<bytes::Bytes>) {
+    fn on_propose(&mut self, from: NodeId, life: u64, first: Ticket, commands: Vec<Bytes>) {
         match &mut self.role {
             Role::Leader(leader) => leader.on_propose(&mut self.node, from, life, first, commands),
             Role::Follower(_) | Role::Candidate(_) => {
-                let count = u32::try_from(commands.len()).unwrap_or(u32::MAX);
                 // A leader that has stepped down within its term may have appended the commands of the same message
                 // earlier. Only a node that cannot have led this term knows that the commands were not appended.
                 let may_have_led = self.node.vote == Some(self.node.replica.id())
@@ -358,17 +377,28 @@ impl Raft {
                 } else {
                     ForwardOutcome::Refused(ForwardRefusal::NotLeader)
                 };
-                self.node.send(
-                    from,
-                    Body::Proposed {
-                        life,
-                        first,
-                        count,
-                        outcome,
-                    },
-                );
+                self.answer_proposal(from, life, first, &commands, outcome);
             }
         }
+    }
+
+    /// Answers forwarded commands that this node has not appended now.
+    fn answer_proposal(
+        &mut self,
+        to: NodeId,
+        life: u64,
+        first: Ticket,
+        commands: &[Bytes],
+        outcome: ForwardOutcome,
+    ) {
+        let count = u32::try_from(commands.len()).unwrap_or(u32::MAX);
+        let reply = Content::ProposeReply {
+            life,
+            first,
+            count,
+            outcome,
+        };
+        self.node.send(to, reply);
     }
 
     fn on_read(&mut self, from: NodeId, life: u64, ticket: Ticket) {
@@ -386,15 +416,26 @@ impl Raft {
         }
     }
 
-    /// Handles an introduction, in which a peer names its storage.
-    pub(super) fn on_introduction(&mut self, from: NodeId, said: &Introduction) {
-        self.node.on_introduction(from, said);
-        self.reset_replaced_peer();
+    /// Handles a message about the storage or the state machine of a peer.
+    #[inline(never)]
+    fn on_replica_message(&mut self, from: NodeId, message: ReplicaMessage) {
+        match message {
+            ReplicaMessage::Introduction(said) => {
+                self.node.on_introduction(from, &said);
+                self.reset_replaced_peer();
+            }
+            ReplicaMessage::Applied(index) => self.node.replica.reports.record(from, index),
+            ReplicaMessage::Standing(commands) => {
+                self.node.on_standing(from, &commands);
+                self.review_standing();
+                self.reset_replaced_peer();
+            }
+        }
     }
 
     /// Forgets the progress of a peer that has another storage, or an older copy.
     #[inline]
-    pub(super) fn reset_replaced_peer(&mut self) {
+    fn reset_replaced_peer(&mut self) {
         if let Some(peer) = self.node.identity_mut().take_replaced()
             && let Role::Leader(leader) = &mut self.role
         {

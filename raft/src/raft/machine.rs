@@ -4,12 +4,11 @@ use synod_core::machine::{
     ClusterKey, Envelope, Link, LinkId, LoadId, Output, OutputSink, Ticket, Wake, WriteId,
 };
 use synod_core::replicated_log::{LogCommand, LogLoad, LogLoaded, LogRecord};
-use synod_core::replication::{ReplicaNode as _, Standing, StandingNode as _, drain_replica};
+use synod_core::replication::{StandingNode as _, drain_replica};
 use synod_core::{Instant, Machine, NodeId, Rejected};
 
 use super::{Raft, Role};
-use crate::node::Node;
-use crate::{Body, Event, Extension, Message};
+use crate::{Event, Message};
 
 impl Machine for Raft {
     type Command = LogCommand;
@@ -26,55 +25,15 @@ impl Machine for Raft {
 
     fn step(&mut self, now: Instant, envelope: Envelope<Message>) {
         self.see(now);
-        let is_current = self.node.replica.is_current(&envelope);
-        let (from, message) = (envelope.from, &envelope.message);
-        if self.node.replica.stopped || !is_current {
+        if self.node.replica.stopped || !self.node.replica.is_current(&envelope) {
             return self.node.replica.drop_message();
         }
-        if let Some(said) = message.body.to_introduction() {
-            return self.on_introduction(from, &said);
-        }
-        if let Some(applied) = message.body.to_applied_report() {
-            return self.node.replica.reports.record(from, applied);
-        }
-        if let Some(commands) = message.body.to_reserved(Standing::TICKET) {
-            self.node.on_standing(from, commands);
-            self.review_standing();
-            return self.reset_replaced_peer();
-        }
-        if !message.is_plausible() {
-            return self.node.replica.drop_message();
-        }
-        // An older copy may receive a snapshot from any node.
-        let is_chunk = || matches!(message.body.to_extension(), Some(Extension::Chunk { .. }));
-        let answers = || !matches!(message.body, Body::Stranger { .. }) && !is_chunk();
-        let stranger =
-            |node: &Node, known| answers().then(|| node.message(Body::Stranger { known }));
-        if !self.node.admits(from, message.generation, stranger) {
-            return;
-        }
-        self.reset_replaced_peer();
-        let Message {
-            generation, term, ..
-        } = *message;
-        match envelope.message.body {
-            // The two messages of normal operation skip the checks for other terms.
-            Body::Append(append) if term == self.node.term => {
-                if let Some((follower, node)) = self.follow_leader(from, term) {
-                    follower.on_append(node, append);
-                }
-            }
-            Body::Appended { matched, round } if term == self.node.term => {
-                self.on_appended(from, matched, round);
-            }
-            body => self.on_message(
-                from,
-                Message {
-                    generation,
-                    term,
-                    body,
-                },
-            ),
+        // A match of all messages is an indirect jump. For the two of normal operation, the
+        // compiler reduces it to a comparison here.
+        if envelope.message.body.is_frequent() {
+            self.receive(envelope.from, envelope.message);
+        } else {
+            self.receive_out_of_line(envelope.from, envelope.message);
         }
     }
 

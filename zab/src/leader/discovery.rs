@@ -8,7 +8,7 @@ use synod_core::{Instant, LogIndex, NodeId, Role};
 use super::{Leader, Phase};
 use crate::follower::Stays;
 use crate::learner::{Join, Learner, Phase as LearnerPhase};
-use crate::message::{Body, History};
+use crate::message::{Content, History};
 use crate::node::{Node, Note};
 use crate::planted::planted;
 use crate::{Epoch, Session, ZabEvent};
@@ -20,7 +20,7 @@ impl Leader {
         self.remove_learner(node, id);
         if !node.is_member(id) {
             // Safe before any write: the node asks again.
-            node.send_now(id, Body::Leave { session });
+            node.send_now(id, Content::Leave { session });
             return Ok(());
         }
         // The next epoch must be later than the one that this node has accepted, or the node could not follow then
@@ -254,7 +254,7 @@ pub(super) fn propose_epoch(
     // Sent once the leader's own acceptance is durable: after a crash it must not lead the same epoch again.
     node.send(
         to,
-        Body::NewEpoch {
+        Content::NewEpoch {
             session,
             epoch,
             before,

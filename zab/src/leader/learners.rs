@@ -7,7 +7,7 @@ use synod_core::{LogIndex, NodeId};
 use synod_quorum::RaftQuorums;
 
 use crate::learner::{Join, Learner};
-use crate::message::Body;
+use crate::message::Content;
 use crate::node::Node;
 use crate::planted::planted;
 use crate::{Membership, Session};
@@ -73,7 +73,7 @@ impl Learners {
             }
             None => {
                 // Safe before any write: at worst the sender joins again.
-                node.send_now(from, Body::Leave { session });
+                node.send_now(from, Content::Leave { session });
                 None
             }
         }

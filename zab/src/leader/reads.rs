@@ -6,9 +6,10 @@ use synod_core::machine::Ticket;
 use synod_core::replication::{ReadRounds, Round, ServingNode};
 
 use super::learners::Learners;
+use crate::Message;
 use crate::Session;
 use crate::learner::Learner;
-use crate::message::{Body, ForwardRefusal, Message};
+use crate::message::{Content, ForwardRefusal};
 use crate::node::Node;
 use crate::planted::planted;
 
@@ -40,7 +41,7 @@ impl ServingNode for Node {
         ticket: Ticket,
         index: Result<LogIndex, ForwardRefusal>,
     ) -> Message {
-        self.message(Body::ReadAt {
+        self.message(Content::ReadIndexReply {
             session: Session(life),
             ticket,
             index,

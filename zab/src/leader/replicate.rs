@@ -10,7 +10,7 @@ use synod_core::replication::{Round, SnapshotSender};
 use super::learners::is_voter;
 use crate::ZabEvent;
 use crate::learner::{Learner, Phase};
-use crate::message::{Body, Proposal, SnapshotChunk};
+use crate::message::{Content, Proposal, SnapshotChunk};
 use crate::node::Node;
 
 /// The state of the leader that its messages carry, and the reasons to send a message without entries.
@@ -66,7 +66,7 @@ impl Learner {
                 // After the whole initial history, on the same ordered link (ZOOKEEPER-3104). Safe before this node's
                 // own write is durable: a quorum must have the history, and this node counts itself only after the
                 // write.
-                node.send_now(self.id, Body::NewLeader { session, base });
+                node.send_now(self.id, Content::NewLeader { session, base });
             }
             if self.next > end || !self.may_send(messages, in_flight) {
                 break;
@@ -113,7 +113,7 @@ impl Learner {
             commit,
             round,
         };
-        node.send_now_in_place(self.id, Body::Propose(proposal));
+        node.send_now_in_place(self.id, Content::Propose(proposal));
     }
 
     // Entries that have left memory.
@@ -203,7 +203,7 @@ impl Learner {
             chunk,
         };
         // Safe before any write: a snapshot contains only committed and durable entries.
-        node.send_now(self.id, Body::Snapshot(Box::new(chunk)));
+        node.send_now(self.id, Content::Snapshot(Box::new(chunk)));
     }
 
     /// Continues the transfer after the learner has received the snapshot up to `offset`. Returns `false` if the leader

@@ -9,7 +9,7 @@ use super::discovery::propose_epoch;
 use super::learners::is_voter;
 use super::{Leader, Phase};
 use crate::learner::{Learner, Phase as LearnerPhase};
-use crate::message::Body;
+use crate::message::Content;
 use crate::node::{Node, Note};
 use crate::planted::planted;
 use crate::{Epoch, Session, ZabEvent};
@@ -92,7 +92,7 @@ impl Leader {
         self.flush_due = true;
         if self.is_established() {
             // Safe before any write: a quorum has the initial history already.
-            node.send_now(from, Body::UpToDate { session });
+            node.send_now(from, Content::UpToDate { session });
             self.advance_commit(node);
         } else {
             self.establish(node);
@@ -120,7 +120,7 @@ impl Leader {
         for learner in self.learners.iter().filter(|learner| learner.counts()) {
             let session = learner.session;
             // Safe before any write: a quorum has just acknowledged the initial history.
-            node.send_now(learner.id, Body::UpToDate { session });
+            node.send_now(learner.id, Content::UpToDate { session });
         }
         self.advance_commit(node);
         self.synchronise_all(node);
@@ -158,7 +158,7 @@ fn synchronise(node: &mut Node, learner: &mut Learner, phase: Phase, stamp: Stam
                 from: to.index,
             });
             // Safe before any write: the message only names the last position that the two logs have in common.
-            node.send_now(id, Body::Diff { session, to });
+            node.send_now(id, Content::Diff { session, to });
         }
         (None, Some(before)) => {
             // The learner has sent the ends of its latest epochs only. The logs may have an earlier one in common.

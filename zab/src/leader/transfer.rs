@@ -12,7 +12,7 @@ use synod_core::{Instant, NodeId, Refusal};
 
 use super::learners::Learners;
 use crate::learner::Learner;
-use crate::message::{Body, Notification, PeerState, Vote};
+use crate::message::{Content, Notification, PeerState, Vote};
 use crate::node::Node;
 use crate::{Session, ZabEvent};
 
@@ -98,7 +98,7 @@ impl Transfer {
         node.replica.report_event(ZabEvent::TransferAborted { to });
         self.successor(learners).filter(|_| self.is_nominated)?;
         // Withdraws the nomination. Safe before any write: the successor only looks for a leader again.
-        node.send_now(to, Body::Leave { session });
+        node.send_now(to, Content::Leave { session });
         Some(to)
     }
 
@@ -121,6 +121,6 @@ impl Transfer {
             standing: PeerState::Following,
         };
         // Safe before any write: a vote is a guess.
-        node.send_now(recipient, Body::Vote(nomination));
+        node.send_now(recipient, Content::Vote(nomination));
     }
 }

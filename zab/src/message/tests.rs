@@ -6,7 +6,7 @@ use synod_core::replicated_log::{Entries, Entry, LogPosition, SnapshotId, Snapsh
 use synod_core::replication::{ForwardOutcome, ForwardRefusal, Round};
 use synod_core::{LogIndex, NodeId};
 
-use super::{Body, History, Message, Notification, PeerState, Proposal, SnapshotChunk, Vote};
+use super::{Content, History, Notification, PeerState, Proposal, SnapshotChunk, Vote};
 use crate::{Epoch, Session};
 
 /// The largest plausible index, round, ticket or offset.
@@ -22,22 +22,21 @@ const fn at(index: u64, epoch: u64, base: u64) -> LogPosition {
     }
 }
 
-fn is_plausible(body: Body) -> bool {
-    let generation = StorageId(1);
-    Message { generation, body }.is_plausible()
+fn is_plausible(content: Content) -> bool {
+    content.is_plausible()
 }
 
 /// Checks that `most` is the greatest number with which a message is accepted.
 #[track_caller]
-fn check_limit(most: u64, body: impl Fn(u64) -> Body) {
-    assert!(is_plausible(body(most)));
-    assert!(!is_plausible(body(most + 1)));
+fn check_limit(most: u64, content: impl Fn(u64) -> Content) {
+    assert!(is_plausible(content(most)));
+    assert!(!is_plausible(content(most + 1)));
 }
 
 #[test]
 fn positions_have_a_valid_stamp_and_an_epoch_that_fits_into_a_zxid() {
     let session = SESSION;
-    let diff = |to| Body::Diff { session, to };
+    let diff = |to| Content::Diff { session, to };
     assert!(is_plausible(diff(at(0, 0, 0))));
     assert!(is_plausible(diff(at(9, 0, 0))));
     assert!(!is_plausible(diff(at(0, 1, 0))));
@@ -54,7 +53,7 @@ fn election_and_discovery_messages_have_limits() {
             last,
             leader: NodeId(1),
         };
-        Body::Vote(Notification {
+        Content::Vote(Notification {
             round,
             vote: Some(vote),
             standing: PeerState::Looking,
@@ -64,12 +63,12 @@ fn election_and_discovery_messages_have_limits() {
     check_limit(MOST, |round| vote(round, LAST, last));
     check_limit(LAST, |epoch| vote(1, epoch, last));
     check_limit(MOST, |index| vote(1, 1, at(index, 1, 0)));
-    check_limit(MOST, |round| Body::Ask { round });
+    check_limit(MOST, |round| Content::RequestVote { round });
 
     let session = SESSION;
-    let join = |accepted| Body::Join { session, accepted };
+    let join = |accepted| Content::Join { session, accepted };
     check_limit(LAST, |epoch| join(Epoch(epoch)));
-    let new_epoch = |epoch, committed| Body::NewEpoch {
+    let new_epoch = |epoch, committed| Content::NewEpoch {
         session,
         epoch: Epoch(epoch),
         before: None,
@@ -96,7 +95,7 @@ fn a_history_has_valid_positions_with_the_latest_first() {
     let holds_with = |change: fn(&mut History)| {
         let mut history = valid.clone();
         change(&mut history);
-        is_plausible(Body::AckEpoch(Box::new(history)))
+        is_plausible(Content::AckEpoch(Box::new(history)))
     };
     assert!(holds_with(|_| {}));
     assert!(holds_with(|it| it.current = None));
@@ -116,7 +115,7 @@ fn snapshot_messages_have_limits() {
         index: LogIndex(index),
     };
     let chunk = |index, size, offset| {
-        Body::Snapshot(Box::new(SnapshotChunk {
+        Content::Snapshot(Box::new(SnapshotChunk {
             session: SESSION,
             meta: SnapshotMeta {
                 id: id(index),
@@ -131,7 +130,7 @@ fn snapshot_messages_have_limits() {
     check_limit(MOST, |index| chunk(index, MOST, MOST));
     check_limit(MOST, |size| chunk(1, size, 1));
     check_limit(MOST, |offset| chunk(1, MOST, offset));
-    check_limit(MOST, |offset| Body::SnapshotGot {
+    check_limit(MOST, |offset| Content::SnapshotReceived {
         session: SESSION,
         id: id(1),
         offset,
@@ -141,7 +140,7 @@ fn snapshot_messages_have_limits() {
 #[test]
 fn replication_messages_have_limits() {
     let session = SESSION;
-    check_limit(MOST, |base| Body::NewLeader {
+    check_limit(MOST, |base| Content::NewLeader {
         session,
         base: LogIndex(base),
     });
@@ -149,7 +148,7 @@ fn replication_messages_have_limits() {
     let propose = |first, epoch, count, commit| {
         let run = (0..count).map(|_| Entry::blank());
         let stamp = Epoch(epoch).stamp(LogIndex(4));
-        Body::Propose(Proposal {
+        Content::Propose(Proposal {
             session,
             entries: Entries::new(LogIndex(first), stamp, run),
             commit: LogIndex(commit),
@@ -163,7 +162,7 @@ fn replication_messages_have_limits() {
     check_limit(MOST, |first| propose(first, 1, 0, 0));
     check_limit(MOST, |commit| propose(5, 1, 0, commit));
 
-    let ack = |last, round| Body::Ack {
+    let ack = |last, round| Content::Ack {
         session,
         last: LogIndex(last),
         round: Round(round),
@@ -175,13 +174,13 @@ fn replication_messages_have_limits() {
 #[test]
 fn forwarded_requests_and_their_answers_have_limits() {
     let session = SESSION;
-    check_limit(MOST, |first| Body::Request {
+    check_limit(MOST, |first| Content::Request {
         session,
         first: Ticket(first),
         commands: Vec::new(),
     });
 
-    let requested = |first, outcome| Body::Requested {
+    let requested = |first, outcome| Content::RequestReply {
         session,
         first: Ticket(first),
         count: 1,
@@ -192,7 +191,7 @@ fn forwarded_requests_and_their_answers_have_limits() {
     check_limit(MOST, |index| requested(1, accepted(index)));
     check_limit(MOST, |first| requested(first, ForwardOutcome::Unknown));
 
-    let read_at = |index| Body::ReadAt {
+    let read_at = |index| Content::ReadIndexReply {
         session,
         ticket: Ticket(1),
         index,

@@ -5,11 +5,11 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use synod_core::NodeId;
 use synod_core::replicated_log::Stamp;
-use synod_core::replication::{IdentityRules, Standing, StandingNode, StorageRule};
+use synod_core::replication::{IdentityRules, ReplicaMessage, StandingNode, StorageRule};
 use synod_quorum::RaftQuorums;
 
 use super::Node;
-use crate::{Body, Message};
+use crate::Message;
 
 impl IdentityRules for Node {
     fn storage_rule(&self, peer: NodeId) -> StorageRule {
@@ -68,6 +68,6 @@ impl StandingNode for Node {
     }
 
     fn standing_message(&self, commands: Vec<Bytes>) -> Message {
-        self.message(Body::reserved(Standing::TICKET, commands))
+        self.replica_message(ReplicaMessage::Standing(commands))
     }
 }

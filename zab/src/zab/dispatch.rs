@@ -3,54 +3,91 @@
 use alloc::vec::Vec;
 
 use synod_core::machine::TicketRange;
-use synod_core::replication::{Identified as _, Round};
+use synod_core::replication::{
+    Decoded, Identified as _, ReplicaMessage, ReplicaNode as _, Round, StandingNode as _,
+};
 use synod_core::{LogIndex, NodeId, Role as Part};
 
 use super::{Role, Zab};
 use crate::follower::Stays;
 use crate::forward::refuse_forwards;
 use crate::learner::Join;
-use crate::message::{Notification, PeerState, Proposal};
-use crate::node::Note;
-use crate::{Body, Session};
+use crate::message::{Content, Notification, PeerState, Proposal};
+use crate::node::{Node, Note};
+use crate::{Message, Session};
 
 impl Zab {
     #[inline(never)]
-    pub(super) fn on_message(&mut self, from: NodeId, body: Body) {
-        if let Role::Looking(looking) = &mut self.role
-            && has_no_session(&body)
-        {
-            looking.hear(from);
+    pub(super) fn receive_out_of_line(&mut self, from: NodeId, message: Message) {
+        self.receive(from, message);
+    }
+
+    /// Decodes a message, checks it and the storage of its sender, and handles it.
+    #[inline(always)]
+    pub(super) fn receive(&mut self, from: NodeId, message: Message) {
+        let Message { generation, body } = message;
+        let content = match body.decode() {
+            Decoded::Protocol(content) if content.is_plausible() => content,
+            Decoded::Replica(message) => return self.on_replica_message(from, message),
+            Decoded::Protocol(_) | Decoded::Unreadable => return self.node.replica.drop_message(),
+        };
+
+        let is_answered = !matches!(content, Content::WrongStorage { .. });
+        let refusal =
+            |node: &Node, known| is_answered.then(|| node.message(Content::WrongStorage { known }));
+        if !self.node.admits(from, generation, refusal) {
+            return;
         }
-        match body {
-            Body::Propose(proposal) => self.on_proposal(from, proposal),
-            Body::Ack {
+
+        // The two messages of normal operation are handled here, which saves their copies.
+        match content {
+            Content::Propose(proposal) => self.on_proposal(from, proposal),
+            Content::Ack {
                 session,
                 last,
                 round,
             } => self.on_ack(from, session, last, round),
-            Body::Vote(heard) => self.on_vote(from, heard),
-            Body::Ask { round } => {
+            content => self.on_message(from, content),
+        }
+        self.reset_failures();
+    }
+
+    #[inline(never)]
+    fn on_message(&mut self, from: NodeId, content: Content) {
+        if let Role::Looking(looking) = &mut self.role
+            && has_no_session(&content)
+        {
+            looking.hear(from);
+        }
+        match content {
+            Content::Propose(proposal) => self.on_proposal(from, proposal),
+            Content::Ack {
+                session,
+                last,
+                round,
+            } => self.on_ack(from, session, last, round),
+            Content::Vote(heard) => self.on_vote(from, heard),
+            Content::RequestVote { round } => {
                 let notification = Notification {
                     round,
                     ..self.notification()
                 };
                 // Safe before any write: a vote is a guess.
-                self.node.send_now(from, Body::Vote(notification));
+                self.node.send_now(from, Content::Vote(notification));
             }
-            Body::Stranger { known } => {
+            Content::WrongStorage { known } => {
                 let abstained = self.node.abstains();
                 if !self.node.on_stranger(from, known) {
                     self.node.replica.drop_message();
                 }
                 self.follow_doubts(abstained);
             }
-            Body::Join { session, accepted } => self.on_join(Join {
+            Content::Join { session, accepted } => self.on_join(Join {
                 node: from,
                 session,
                 accepted,
             }),
-            Body::Leave { session } => {
+            Content::Leave { session } => {
                 let stays = match &mut self.role {
                     Role::Looking(looking) => {
                         looking.on_leave(from, session);
@@ -75,25 +112,42 @@ impl Zab {
                 };
                 self.look_unless(stays);
             }
-            Body::AckEpoch(_)
-            | Body::SnapshotGot { .. }
-            | Body::AckLeader { .. }
-            | Body::Request { .. }
-            | Body::Read { .. } => self.on_learner_message(from, body),
-            Body::NewEpoch { .. }
-            | Body::Diff { .. }
-            | Body::Snapshot(_)
-            | Body::NewLeader { .. }
-            | Body::UpToDate { .. }
-            | Body::Requested { .. }
-            | Body::ReadAt { .. } => self.on_leader_message(from, body),
+            Content::AckEpoch(_)
+            | Content::SnapshotReceived { .. }
+            | Content::AckLeader { .. }
+            | Content::Request { .. }
+            | Content::ReadIndex { .. } => self.on_learner_message(from, content),
+            Content::NewEpoch { .. }
+            | Content::Diff { .. }
+            | Content::Snapshot(_)
+            | Content::NewLeader { .. }
+            | Content::UpToDate { .. }
+            | Content::RequestReply { .. }
+            | Content::ReadIndexReply { .. } => self.on_leader_message(from, content),
+        }
+    }
+
+    /// Handles a message about the storage or the state machine of a peer.
+    #[inline(never)]
+    fn on_replica_message(&mut self, from: NodeId, message: ReplicaMessage) {
+        match message {
+            ReplicaMessage::Introduction(said) => {
+                let abstained = self.node.abstains();
+                self.node.on_introduction(from, &said);
+                self.follow_doubts(abstained);
+            }
+            ReplicaMessage::Applied(index) => self.node.replica.reports.record(from, index),
+            ReplicaMessage::Standing(commands) => {
+                self.node.on_standing(from, &commands);
+                self.review_standing();
+            }
         }
     }
 
     // Elections.
 
     /// Withdraws or renews the vote of this node, if it has begun or ceased to abstain.
-    pub(super) fn follow_doubts(&mut self, abstained: bool) {
+    fn follow_doubts(&mut self, abstained: bool) {
         if self.node.abstains() != abstained {
             self.look_unless(Err("the doubts about its storage have changed"));
         }
@@ -157,7 +211,7 @@ impl Zab {
     fn answer_vote(&mut self, from: NodeId) {
         let notification = self.notification();
         // Safe before any write: a vote is a guess.
-        self.node.send_now(from, Body::Vote(notification));
+        self.node.send_now(from, Content::Vote(notification));
     }
 
     fn on_join(&mut self, join: Join) {
@@ -169,7 +223,7 @@ impl Zab {
             Role::Following(_) => {
                 let session = join.session;
                 // Safe before any write: the sender only continues its election.
-                self.node.send_now(join.node, Body::Leave { session });
+                self.node.send_now(join.node, Content::Leave { session });
                 Ok(())
             }
             Role::Leading(leader) => leader.on_join(&mut self.node, join),
@@ -181,7 +235,7 @@ impl Zab {
 
     /// Handles entries of a leader. Drops them unless they belong to the current session of this node.
     #[inline(always)]
-    pub(super) fn on_proposal(&mut self, from: NodeId, proposal: Proposal) {
+    fn on_proposal(&mut self, from: NodeId, proposal: Proposal) {
         match &mut self.role {
             Role::Following(follower)
                 if (follower.leader, follower.session) == (from, proposal.session) =>
@@ -196,7 +250,7 @@ impl Zab {
         }
     }
 
-    pub(super) fn on_ack(&mut self, from: NodeId, session: Session, last: LogIndex, round: Round) {
+    fn on_ack(&mut self, from: NodeId, session: Session, last: LogIndex, round: Round) {
         match &mut self.role {
             Role::Leading(leader) => leader.on_ack(&mut self.node, from, session, last, round),
             Role::Following(_) | Role::Looking(_) => self.node.replica.drop_message(),
@@ -204,14 +258,14 @@ impl Zab {
     }
 
     /// Handles a message of a follower or an observer.
-    fn on_learner_message(&mut self, from: NodeId, body: Body) {
+    fn on_learner_message(&mut self, from: NodeId, content: Content) {
         let node = &mut self.node;
         let Role::Leading(leader) = &mut self.role else {
             return node.replica.drop_message();
         };
-        let stays = match body {
-            Body::AckEpoch(history) => leader.on_history(node, from, *history),
-            Body::SnapshotGot {
+        let stays = match content {
+            Content::AckEpoch(history) => leader.on_history(node, from, *history),
+            Content::SnapshotReceived {
                 session,
                 id,
                 offset,
@@ -219,11 +273,11 @@ impl Zab {
                 leader.on_snapshot_got(node, from, session, (id, offset));
                 Ok(())
             }
-            Body::AckLeader { session } => {
+            Content::AckLeader { session } => {
                 leader.on_ack_leader(node, from, session);
                 Ok(())
             }
-            Body::Request {
+            Content::Request {
                 session,
                 first,
                 commands,
@@ -231,7 +285,7 @@ impl Zab {
                 leader.on_request(node, from, session, first, commands);
                 Ok(())
             }
-            Body::Read { session, ticket } => {
+            Content::ReadIndex { session, ticket } => {
                 leader.on_read(node, from, session, ticket);
                 Ok(())
             }
@@ -241,15 +295,15 @@ impl Zab {
     }
 
     /// Handles a message of a leader. Drops it unless it belongs to the current session of this node.
-    fn on_leader_message(&mut self, from: NodeId, body: Body) {
-        let session = match &body {
-            Body::NewEpoch { session, .. }
-            | Body::Diff { session, .. }
-            | Body::NewLeader { session, .. }
-            | Body::UpToDate { session }
-            | Body::Requested { session, .. }
-            | Body::ReadAt { session, .. } => *session,
-            Body::Snapshot(chunk) => chunk.session,
+    fn on_leader_message(&mut self, from: NodeId, content: Content) {
+        let session = match &content {
+            Content::NewEpoch { session, .. }
+            | Content::Diff { session, .. }
+            | Content::NewLeader { session, .. }
+            | Content::UpToDate { session }
+            | Content::RequestReply { session, .. }
+            | Content::ReadIndexReply { session, .. } => *session,
+            Content::Snapshot(chunk) => chunk.session,
             _ => unreachable!("`on_message` passes messages of leaders only"),
         };
         let Role::Following(follower) = &mut self.role else {
@@ -259,12 +313,12 @@ impl Zab {
             return self.node.replica.drop_message();
         }
         follower.hear(self.node.replica.now);
-        let stays = self.on_session_message(body);
+        let stays = self.on_session_message(content);
         self.look_unless(stays);
     }
 
-    fn on_session_message(&mut self, body: Body) -> Stays {
-        if let Body::NewEpoch { .. } = body
+    fn on_session_message(&mut self, content: Content) -> Stays {
+        if let Content::NewEpoch { .. } = content
             && self.node.replica.leader.is_some()
         {
             // The leader has begun another epoch, and accepts no requests until a quorum follows it there.
@@ -277,8 +331,8 @@ impl Zab {
             return Ok(());
         };
         let node = &mut self.node;
-        match body {
-            Body::NewEpoch {
+        match content {
+            Content::NewEpoch {
                 epoch,
                 before,
                 committed,
@@ -287,11 +341,11 @@ impl Zab {
                 node.learn_commit(committed);
                 follower.on_new_epoch(node, epoch, before)
             }
-            Body::Diff { to, .. } => follower.on_diff(node, to),
-            Body::Snapshot(chunk) => follower.on_snapshot(node, *chunk),
-            Body::NewLeader { base, .. } => follower.on_new_leader(node, base),
-            Body::UpToDate { .. } => follower.on_up_to_date(node),
-            Body::Requested {
+            Content::Diff { to, .. } => follower.on_diff(node, to),
+            Content::Snapshot(chunk) => follower.on_snapshot(node, *chunk),
+            Content::NewLeader { base, .. } => follower.on_new_leader(node, base),
+            Content::UpToDate { .. } => follower.on_up_to_date(node),
+            Content::RequestReply {
                 first,
                 count,
                 outcome,
@@ -301,7 +355,7 @@ impl Zab {
                 node.replica.on_proposed(follower.stamp, tickets, outcome);
                 Ok(())
             }
-            Body::ReadAt { ticket, index, .. } => {
+            Content::ReadIndexReply { ticket, index, .. } => {
                 node.replica.on_read_at(ticket, index);
                 Ok(())
             }
@@ -393,9 +447,12 @@ impl Zab {
 
 /// Whether a message is independent of a session. A node that looks for a leader has no session, so all other messages
 /// are late and do not show that the sender hears it.
-const fn has_no_session(body: &Body) -> bool {
+const fn has_no_session(content: &Content) -> bool {
     matches!(
-        body,
-        Body::Vote(_) | Body::Ask { .. } | Body::Join { .. } | Body::Stranger { .. }
+        content,
+        Content::Vote(_)
+            | Content::RequestVote { .. }
+            | Content::Join { .. }
+            | Content::WrongStorage { .. }
     )
 }

@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 use core::cmp::Reverse;
 use core::time::Duration;
 
-use crate::machine::{Instant, LogIndex, NodeId, Ticket};
+use crate::machine::{Instant, LogIndex, NodeId};
 use crate::replicated_log::PeerStatus;
 
 /// The heartbeat intervals in which a peer that keeps up learns of a commit, applies the entry and
@@ -45,13 +45,6 @@ struct Sent {
 }
 
 impl AppliedReports {
-    /// The reserved ticket of the forwarded proposal that carries a report, as for an
-    /// [`Introduction`](crate::replication::Introduction).
-    pub const TICKET: Ticket = Ticket(u64::MAX - 2);
-
-    /// The [`since_protocol`](crate::Encode::since_protocol) of a report.
-    pub const PROTOCOL: u16 = 3;
-
     /// Records the report of a peer. Reports on one link may arrive in any order.
     pub fn record(&mut self, peer: NodeId, applied: LogIndex) {
         match self.received.iter_mut().find(|(node, _)| *node == peer) {

@@ -189,6 +189,7 @@ impl Identity {
     }
 
     /// Returns the key of the cluster, once it is final.
+    #[inline]
     #[must_use]
     pub fn cluster(&self) -> Option<ClusterKey> {
         let record = self.stored.cluster.filter(|record| record.is_final);
@@ -275,6 +276,7 @@ impl Identity {
         self.introduced.retain(|introduced| introduced.node != peer);
     }
 
+    #[inline]
     fn introduced(&self, peer: NodeId) -> Option<&Introduced> {
         self.introduced.iter().find(|one| one.node == peer)
     }

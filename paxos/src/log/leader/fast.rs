@@ -10,7 +10,7 @@ use synod_quorum::NodeSet;
 use super::peers::Peers;
 use crate::log::PaxosEvent;
 use crate::log::fast::{Best, best, own_vote, runs, window_end};
-use crate::log::message::Body;
+use crate::log::message::Content;
 use crate::log::node::Node;
 use crate::log::prepare::picking_rule;
 use crate::log::proposal::ProposalId;
@@ -324,6 +324,6 @@ fn ask_voters(node: &mut Node, at: LogIndex) {
     let blank = Entries::new(at, node.promised.as_fast().stamp(), [Entry::blank()]);
     for voter in voters {
         // Safe before any write: an offer is not a vote.
-        node.send_now(voter, Body::Offer(blank.clone()));
+        node.send_now(voter, Content::Offer(blank.clone()));
     }
 }

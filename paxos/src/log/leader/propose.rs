@@ -14,7 +14,7 @@ use super::Leader;
 use crate::log::Membership;
 use crate::log::fast::window_end;
 use crate::log::membership::stops;
-use crate::log::message::Body;
+use crate::log::message::Content;
 use crate::log::node::Node;
 use crate::log::planted::planted;
 use crate::log::proposal::ProposalId;
@@ -83,7 +83,7 @@ impl Leader {
         // leader sends it before the entry itself, so that it arrives before the news that the entry is chosen.
         node.send_now(
             from,
-            Body::Proposed {
+            Content::ProposeReply {
                 life,
                 first,
                 count,

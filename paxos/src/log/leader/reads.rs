@@ -6,7 +6,8 @@ use synod_core::machine::Ticket;
 use synod_core::replication::{ForwardRefusal, ReadRounds, Round, ServingNode};
 
 use super::peers::Peers;
-use crate::log::message::{Body, Message};
+use crate::log::Message;
+use crate::log::message::Content;
 use crate::log::node::Node;
 use crate::log::planted::planted;
 
@@ -37,7 +38,7 @@ impl ServingNode for Node {
         ticket: Ticket,
         index: Result<LogIndex, ForwardRefusal>,
     ) -> Message {
-        self.message(Body::ReadAt {
+        self.message(Content::ReadIndexReply {
             life,
             ticket,
             index,

@@ -5,7 +5,7 @@ use synod_core::replication::{LocalLog as _, Round};
 use synod_core::{LogIndex, NodeId};
 
 use super::{Leader, reads};
-use crate::log::message::{Accept, Body};
+use crate::log::message::{Accept, Content};
 use crate::log::node::Node;
 use crate::log::peer::Peer;
 use crate::log::planted::planted;
@@ -179,7 +179,7 @@ impl Leader {
                 fast: None,
             };
             // Safe before any write: a quorum holds the chosen slots durably.
-            node.send_as(epoch, peer.id, Body::Accept(accept));
+            node.send_as(epoch, peer.id, Content::Accept(accept));
             if let Some(given_up) = &given_up {
                 // Otherwise the next leader would have to wait for the end of the lease.
                 node.send_as(epoch, peer.id, given_up.clone());
@@ -208,7 +208,7 @@ fn send(node: &mut Node, peer: &mut Peer, entries: Entries, pushed: LogIndex, ro
         round,
         fast: node.fast.first_open(),
     };
-    node.send_now_in_place(peer.id, Body::Accept(accept));
+    node.send_now_in_place(peer.id, Content::Accept(accept));
 }
 
 /// Returns the first run of the leader's own proposals between two slots.

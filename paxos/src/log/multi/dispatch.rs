@@ -6,8 +6,8 @@ use bytes::Bytes;
 use synod_core::machine::{Ticket, TicketRange};
 use synod_core::replicated_log::{Entries, SnapshotId};
 use synod_core::replication::{
-    ForwardOutcome, ForwardRefusal, Identified as _, LocalLog as _, Round, ServingNode as _,
-    StandingNode as _,
+    Decoded, ForwardOutcome, ForwardRefusal, Identified as _, LocalLog as _, ReplicaMessage,
+    ReplicaNode as _, Round, ServingNode as _, StandingNode as _,
 };
 use synod_core::{LogIndex, NodeId};
 
@@ -17,53 +17,96 @@ use crate::Ballot;
 use crate::log::catch_up::on_snapshot_chunk;
 use crate::log::elect::Answer;
 use crate::log::forward::on_proposed;
-use crate::log::message::{Accept, Body, Message, SlotRange, SnapshotChunk};
+use crate::log::message::{Accept, Content, SlotRange, SnapshotChunk};
+use crate::log::node::Node;
 use crate::log::planted::planted;
 use crate::log::voter::{count_votes, on_offer};
-use crate::log::{Epoch, SlotSet, Votes, fetch, quorum_read};
+use crate::log::{Epoch, Message, SlotSet, Votes, fetch, quorum_read};
 
 impl MultiPaxos {
+    #[inline(never)]
+    pub(super) fn receive_out_of_line(&mut self, from: NodeId, message: Message) {
+        self.receive(from, message);
+    }
+
+    /// Decodes a message, checks it and the storage of its sender, and handles it.
+    #[inline(always)]
+    pub(super) fn receive(&mut self, from: NodeId, message: Message) {
+        let Message {
+            generation,
+            ballot,
+            epoch,
+            body,
+        } = message;
+        let content = match body.decode() {
+            Decoded::Protocol(content) if content.is_plausible(ballot, epoch) => content,
+            Decoded::Replica(message) => return self.on_replica_message(from, message),
+            Decoded::Protocol(_) | Decoded::Unreadable => return self.node.replica.drop_message(),
+        };
+
+        // An older copy may fetch chosen entries from any node.
+        let is_answered = !matches!(
+            content,
+            Content::WrongStorage { .. } | Content::Fetched(_) | Content::Snapshot(_)
+        );
+        let refusal =
+            |node: &Node, known| is_answered.then(|| node.message(Content::WrongStorage { known }));
+        if !self.node.admits(from, generation, refusal) {
+            return;
+        }
+        self.restart_replaced_peer();
+
+        if self.is_of_epoch(from, epoch, &content) {
+            // The two messages of normal operation are handled here, which saves a copy.
+            match content {
+                Content::Accept(accept) => self.on_accept(from, ballot, accept),
+                Content::Accepted { held, round } => self.on_accepted(from, ballot, &held, round),
+                content => self.on_message(from, ballot, epoch, content),
+            }
+        }
+        self.follow_configuration();
+    }
+
     /// Returns whether a message counts here, by its epoch. A node sends chosen entries to members of earlier epochs,
     /// and fetches them from members of later ones. It ignores everything else from them, and they repeat their
     /// requests.
     #[inline(always)]
-    pub(super) fn is_of_epoch(&mut self, from: NodeId, message: &Message) -> bool {
-        let (here, there) = (self.node.epoch(), message.epoch);
+    fn is_of_epoch(&mut self, from: NodeId, there: Epoch, content: &Content) -> bool {
+        let here = self.node.epoch();
         if there == here {
             let counts =
-                !self.node.has_other_storage() || Audience::of(&message.body) == Audience::Everyone;
+                !self.node.has_other_storage() || Audience::of(content) == Audience::Everyone;
             if !counts {
                 self.node.replica.drop_message();
             }
             return counts;
         }
         synod_core::machine::cold_path();
-        let audience = Audience::of(&message.body);
+        let audience = Audience::of(content);
         if there > here {
             self.on_later_epoch(from, there);
             let breach =
-                planted!(self.node, AcceptsUnchosenStop) && matches!(message.body, Body::Accept(_));
+                planted!(self.node, AcceptsUnchosenStop) && matches!(content, Content::Accept(_));
             return audience == Audience::Everyone || breach;
         }
         if audience == Audience::MembersAsked {
             // Safe before any write: the answer says only that this epoch has begun, and its stop-sign is chosen.
-            self.node.send_now(from, Body::Nack);
+            self.node.send_now(from, Content::Nack);
         }
         audience == Audience::Everyone
     }
 
     /// Handles a message that counts in this epoch.
     #[inline(never)]
-    pub(super) fn on_message(&mut self, from: NodeId, message: Message) {
-        let (ballot, epoch) = (message.ballot, message.epoch);
+    fn on_message(&mut self, from: NodeId, ballot: Ballot, epoch: Epoch, content: Content) {
         let node = &mut self.node;
-        match message.body {
-            Body::Ask { round } => {
+        match content {
+            Content::HeartbeatRequest { round } => {
                 if node.is_voter() {
                     self.election.on_ask(node, from, round);
                 }
             }
-            Body::Beat {
+            Content::HeartbeatReply {
                 round,
                 stands,
                 follows,
@@ -83,7 +126,7 @@ impl MultiPaxos {
                     self.removal.on_beat(node, from);
                 }
             }
-            Body::TakeOver => {
+            Content::TakeOver => {
                 // A leader that is not a member of the next epoch hands over, too. That epoch has no leader yet.
                 let leads = node.replica.leader.is_none_or(|leader| leader == from);
                 if leads && ballot.proposer == from && ballot == node.promised {
@@ -92,25 +135,25 @@ impl MultiPaxos {
                     node.replica.drop_message();
                 }
             }
-            Body::Prepare { after } => self.on_prepare(from, ballot, after),
-            Body::Promise(range) => self.on_promise(from, ballot, &range),
-            Body::Nack => self.on_nack(from, ballot),
-            Body::Accept(accept) => self.on_accept(from, ballot, accept),
-            Body::Accepted { held, round } => self.on_accepted(from, ballot, &held, round),
-            Body::Fetch {
+            Content::Prepare { after } => self.on_prepare(from, ballot, after),
+            Content::Promise(range) => self.on_promise(from, ballot, &range),
+            Content::Nack => self.on_nack(from, ballot),
+            Content::Accept(accept) => self.on_accept(from, ballot, accept),
+            Content::Accepted { held, round } => self.on_accepted(from, ballot, &held, round),
+            Content::Fetch {
                 after,
                 through,
                 votes,
                 staged,
             } => self.on_fetch((from, ballot), (after, through), votes, staged),
-            Body::Page(range) => self.on_range(from, (ballot, epoch), &range),
-            Body::Piece(chunk) => self.on_chunk(from, *chunk),
-            Body::Propose {
+            Content::Fetched(range) => self.on_range(from, (ballot, epoch), &range),
+            Content::Snapshot(chunk) => self.on_chunk(from, *chunk),
+            Content::Propose {
                 life,
                 first,
                 commands,
             } => self.on_propose((from, ballot), life, first, commands),
-            Body::Proposed {
+            Content::ProposeReply {
                 life,
                 first,
                 count,
@@ -119,16 +162,16 @@ impl MultiPaxos {
                 let tickets = TicketRange { first, count };
                 on_proposed(node, ballot, tickets, outcome);
             }
-            Body::Read { life, ticket } => self.on_read(from, life, ticket),
-            Body::ReadAt {
+            Content::ReadIndex { life, ticket } => self.on_read(from, life, ticket),
+            Content::ReadIndexReply {
                 life,
                 ticket,
                 index,
             } if life == node.life => node.replica.on_read_at(ticket, index),
-            Body::Offer(entries) => self.on_offer(from, ballot, &entries),
-            Body::Voted(votes) => self.on_voted(from, ballot, &votes),
-            Body::QuorumRead { life, round } => quorum_read::on_request(node, from, life, round),
-            Body::QuorumReadAt {
+            Content::Offer(entries) => self.on_offer(from, ballot, &entries),
+            Content::FastVotes(votes) => self.on_voted(from, ballot, &votes),
+            Content::QuorumRead { life, round } => quorum_read::on_request(node, from, life, round),
+            Content::QuorumReadReply {
                 life,
                 round,
                 last,
@@ -136,12 +179,12 @@ impl MultiPaxos {
             } if life == node.life => {
                 self.quorum_reads.on_answer(node, from, round, last, chosen);
             }
-            Body::Lease { round, nanos } => {
+            Content::LeaseRequest { round, nanos } => {
                 let follows = self.election.follows;
                 self.leases
                     .on_request(node, (from, ballot), follows, round, nanos);
             }
-            Body::Granted { round, nanos } => match &mut self.role {
+            Content::LeaseGranted { round, nanos } => match &mut self.role {
                 Role::Leader(leader) if ballot == leader.ballot => {
                     leader.lease.on_granted(node, from, round, nanos);
                 }
@@ -149,7 +192,7 @@ impl MultiPaxos {
                     node.replica.drop_message()
                 }
             },
-            Body::Fill { through } => match &mut self.role {
+            Content::Fill { through } => match &mut self.role {
                 Role::Leader(leader) if node.membership().contains(from) => {
                     leader.fill(node, through);
                 }
@@ -157,12 +200,11 @@ impl MultiPaxos {
                     node.replica.drop_message()
                 }
             },
-            // `step` handles an introduction earlier than all other messages. The others answer an earlier start of
-            // this machine.
-            Body::Proposed { .. } | Body::ReadAt { .. } | Body::QuorumReadAt { .. } => {
-                node.replica.drop_message()
-            }
-            Body::Stranger { known } => {
+            // These answer an earlier start of this machine.
+            Content::ProposeReply { .. }
+            | Content::ReadIndexReply { .. }
+            | Content::QuorumReadReply { .. } => node.replica.drop_message(),
+            Content::WrongStorage { known } => {
                 if !node.on_stranger(from, known) {
                     node.replica.drop_message();
                 }
@@ -170,9 +212,26 @@ impl MultiPaxos {
         }
     }
 
+    /// Handles a message about the storage or the state machine of a peer.
+    #[inline(never)]
+    fn on_replica_message(&mut self, from: NodeId, message: ReplicaMessage) {
+        match message {
+            ReplicaMessage::Introduction(said) => {
+                self.node.on_introduction(from, &said);
+                self.restart_replaced_peer();
+            }
+            ReplicaMessage::Applied(index) => self.node.replica.reports.record(from, index),
+            ReplicaMessage::Standing(commands) => {
+                self.node.on_standing(from, &commands);
+                self.review_standing();
+                self.restart_replaced_peer();
+            }
+        }
+    }
+
     /// Forgets the acknowledgements of a peer that has another storage, or an older copy.
     #[inline]
-    pub(super) fn restart_replaced_peer(&mut self) {
+    fn restart_replaced_peer(&mut self) {
         if let Some(peer) = self.node.identity_mut().take_replaced()
             && let Role::Leader(leader) = &mut self.role
         {
@@ -222,7 +281,7 @@ impl MultiPaxos {
         };
         // This answer waits until the promise is durable: a node that forgot the promise would accept in a lower
         // ballot.
-        node.send(from, Body::Promise(range));
+        node.send(from, Content::Promise(range));
     }
 
     /// Counts a promise.
@@ -253,7 +312,7 @@ impl MultiPaxos {
 
     /// Accepts entries of a leader (phase 2b).
     #[inline(always)]
-    pub(super) fn on_accept(&mut self, from: NodeId, ballot: Ballot, accept: Accept) {
+    fn on_accept(&mut self, from: NodeId, ballot: Ballot, accept: Accept) {
         #[cfg(feature = "planted")]
         self.take_back(ballot);
         if ballot.proposer != from || from == self.node.id() {
@@ -283,13 +342,7 @@ impl MultiPaxos {
 
     /// Counts the votes of a follower.
     #[inline]
-    pub(super) fn on_accepted(
-        &mut self,
-        from: NodeId,
-        ballot: Ballot,
-        held: &SlotSet,
-        round: Round,
-    ) {
+    fn on_accepted(&mut self, from: NodeId, ballot: Ballot, held: &SlotSet, round: Round) {
         match &mut self.role {
             Role::Leader(leader) if ballot == leader.ballot => {
                 self.node.note_acknowledged(from, held.through());
@@ -446,7 +499,7 @@ impl MultiPaxos {
         let count = u32::try_from(commands.len()).unwrap_or(u32::MAX);
         node.send(
             from,
-            Body::Proposed {
+            Content::ProposeReply {
                 life,
                 first,
                 count,

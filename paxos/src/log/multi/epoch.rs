@@ -1,6 +1,6 @@
 //! The audience of a message, by epoch (`stop.rs`).
 
-use crate::log::message::Body;
+use crate::log::message::Content;
 
 /// The nodes for which a message has a meaning, by epoch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -15,35 +15,35 @@ pub(super) enum Audience {
 
 impl Audience {
     /// Returns the audience of a message.
-    pub(super) const fn of(body: &Body) -> Self {
-        match body {
+    pub(super) const fn of(content: &Content) -> Self {
+        match content {
             // Voters of an epoch that has ended cannot tell what was chosen after it, so a quorum read asks members
             // of its own epoch.
-            Body::Ask { .. }
-            | Body::Prepare { .. }
-            | Body::Accept(_)
-            | Body::QuorumRead { .. }
-            | Body::Fetch { votes: true, .. } => Self::MembersAsked,
-            Body::Beat { .. }
-            | Body::TakeOver
-            | Body::Promise(_)
-            | Body::Nack
-            | Body::QuorumReadAt { .. }
-            | Body::Lease { .. }
-            | Body::Granted { .. }
-            | Body::Offer(_)
-            | Body::Voted(_)
-            | Body::Accepted { .. } => Self::Members,
+            Content::HeartbeatRequest { .. }
+            | Content::Prepare { .. }
+            | Content::Accept(_)
+            | Content::QuorumRead { .. }
+            | Content::Fetch { votes: true, .. } => Self::MembersAsked,
+            Content::HeartbeatReply { .. }
+            | Content::TakeOver
+            | Content::Promise(_)
+            | Content::Nack
+            | Content::QuorumReadReply { .. }
+            | Content::LeaseRequest { .. }
+            | Content::LeaseGranted { .. }
+            | Content::Offer(_)
+            | Content::FastVotes(_)
+            | Content::Accepted { .. } => Self::Members,
             // From another epoch, a node takes over only the chosen entries of a range.
-            Body::Page(_)
-            | Body::Piece(_)
-            | Body::Fetch { votes: false, .. }
-            | Body::Propose { .. }
-            | Body::Proposed { .. }
-            | Body::Read { .. }
-            | Body::ReadAt { .. }
-            | Body::Fill { .. }
-            | Body::Stranger { .. } => Self::Everyone,
+            Content::Fetched(_)
+            | Content::Snapshot(_)
+            | Content::Fetch { votes: false, .. }
+            | Content::Propose { .. }
+            | Content::ProposeReply { .. }
+            | Content::ReadIndex { .. }
+            | Content::ReadIndexReply { .. }
+            | Content::Fill { .. }
+            | Content::WrongStorage { .. } => Self::Everyone,
         }
     }
 }

@@ -11,7 +11,7 @@ use synod_core::replication::LocalLog as _;
 
 use super::Role;
 use crate::log::fast::{runs, window_end};
-use crate::log::message::Body;
+use crate::log::message::Content;
 use crate::log::node::Node;
 use crate::log::proposal::ProposalId;
 use crate::log::voter::offer;
@@ -85,7 +85,7 @@ fn place(node: &mut Node, role: &mut Role) {
                 let round = node.config.timing.round;
                 node.fast.offers.place(at, offer, node.replica.now, round);
                 // Safe before any write: an offer promises nothing.
-                node.send_now(leader, Body::Offer(entries));
+                node.send_now(leader, Content::Offer(entries));
             }
         }
         (Role::Follower(_) | Role::Candidate(_), _) => {}
@@ -115,7 +115,7 @@ pub(super) fn resend(node: &mut Node, role: &mut Role) {
         (Role::Follower(_), Some(leader), None) => {
             for entries in runs(stamp, late, node.replica.limits.message_bytes) {
                 // Safe before any write: an offer promises nothing.
-                node.send_now(leader, Body::Offer(entries));
+                node.send_now(leader, Content::Offer(entries));
             }
         }
         (Role::Follower(_) | Role::Candidate(_), ..) => {}

@@ -13,7 +13,7 @@ use crate::Ballot;
 use crate::log::elect::Phase;
 use crate::log::follower::Follower;
 use crate::log::leader::Leader;
-use crate::log::message::Body;
+use crate::log::message::Content;
 use crate::log::node::Node;
 use crate::log::prepare::Candidate;
 use crate::log::removal::Removal;
@@ -49,7 +49,7 @@ impl MultiPaxos {
             {
                 // Phase 1 may have missed these proposals, and an idle leader would leave their slots undecided.
                 // Safe before any write: a request promises nothing.
-                node.send_now(leader, Body::Fill { through });
+                node.send_now(leader, Content::Fill { through });
             }
         }
         let before = match &self.role {
@@ -315,7 +315,7 @@ impl MultiPaxos {
         if let Some(to) = successor {
             // Safe before any write: the successor asks for durable promises. If this message is lost, the voters'
             // next election finds a leader.
-            self.node.send_now(to, Body::TakeOver);
+            self.node.send_now(to, Content::TakeOver);
         }
     }
 }

@@ -7,7 +7,7 @@ use bytes::{Bytes, BytesMut};
 
 use super::{ClusterRecord, StorageStart, StorageStarts};
 use crate::codec::{Decode, Encode};
-use crate::machine::{ClusterKey, NodeId, StorageId, Ticket};
+use crate::machine::{ClusterKey, NodeId, StorageId};
 use crate::replicated_log::Stamp;
 
 /// The message that a node sends when a link comes up.
@@ -27,12 +27,7 @@ pub struct Introduction {
     pub known: Option<KnownStorage>,
 }
 
-/// An introduction travels as a forwarded proposal with a reserved ticket. The enums of messages are exhaustive, so a
-/// variant of its own would break programs that match on them, and transports with their own encoding.
 impl Introduction {
-    /// The reserved ticket. It is out of range, so a node of a version without introductions drops the message.
-    pub const TICKET: Ticket = Ticket(u64::MAX);
-
     /// Returns the commands of the message that carries this introduction.
     #[must_use]
     pub fn to_commands(&self) -> Vec<Bytes> {

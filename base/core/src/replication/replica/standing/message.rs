@@ -3,11 +3,10 @@
 use alloc::vec::Vec;
 
 use super::sample::Sample;
-use crate::machine::{LogIndex, NodeId, StorageId, Ticket};
+use crate::machine::{LogIndex, NodeId, StorageId};
 use crate::replicated_log::LogPosition;
 
-/// What a node tells a peer about the storages of both. It travels as a forwarded proposal with a
-/// reserved ticket, like an [`Introduction`](crate::replication::Introduction).
+/// What a node tells a peer about the storages of both.
 #[doc(hidden)]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Standing {
@@ -39,14 +38,6 @@ pub(super) struct Holding {
     /// The start in which the node had this position.
     pub(super) life: u64,
     pub(super) position: LogPosition,
-}
-
-impl Standing {
-    /// The reserved ticket.
-    pub const TICKET: Ticket = Ticket(u64::MAX - 3);
-
-    /// The [`since_protocol`](crate::Encode::since_protocol) of the message.
-    pub const PROTOCOL: u16 = 4;
 }
 
 crate::codec! {
