@@ -30,12 +30,9 @@ mod options;
 /// ```
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Config {
-    pub(crate) id: NodeId,
-    pub(crate) founding: Membership,
-    pub(crate) seed: u64,
-    pub(crate) identities: IdentitySource,
+    /// The settings that all replicated logs have.
+    pub(crate) replica: ReplicaSettings<Membership>,
     pub(crate) timing: Timing,
-    pub(crate) limits: LogLimits,
     pub(crate) forward: bool,
     pub(crate) pre_vote: bool,
     pub(crate) lease: Option<LeaseTerms>,
@@ -61,7 +58,6 @@ pub(crate) struct Timing {
     pub(crate) election_max: Duration,
     pub(crate) heartbeat: Duration,
     pub(crate) commit_delay: Duration,
-    pub(crate) request_timeout: Duration,
 }
 
 impl Config {
@@ -69,22 +65,16 @@ impl Config {
     #[must_use]
     pub fn builder(id: NodeId) -> ConfigBuilder {
         ConfigBuilder {
-            id,
             voters: Voters::Majority(Vec::new()),
             learners: Vec::new(),
             config: Self {
-                id,
-                founding: Membership::unknown(),
-                seed: 0,
-                identities: IdentitySource::System,
+                replica: ReplicaSettings::new(id, Membership::unknown()),
                 timing: Timing {
                     election_min: Duration::from_millis(300),
                     election_max: Duration::from_millis(600),
                     heartbeat: Duration::from_millis(50),
                     commit_delay: Duration::from_micros(500),
-                    request_timeout: Duration::from_secs(2),
                 },
-                limits: LogLimits::default(),
                 forward: true,
                 pre_vote: true,
                 lease: None,
@@ -107,7 +97,7 @@ impl Config {
     /// Returns the id of the node that these settings are for.
     #[must_use]
     pub const fn id(&self) -> NodeId {
-        self.id
+        self.replica.id
     }
 
     /// Returns how late a heartbeat may be because of entries that were sent earlier. Several such delays fit into the
@@ -127,19 +117,6 @@ impl Config {
             u128::from(self.snapshot_bandwidth?).saturating_mul(self.timing.heartbeat.as_nanos());
         Some(usize::try_from(scaled / 1_000_000_000).unwrap_or(usize::MAX))
     }
-
-    /// Returns the settings that all replicated logs have.
-    pub(crate) fn replica(&self) -> ReplicaSettings<Membership> {
-        ReplicaSettings {
-            id: self.id,
-            founding: self.founding.clone(),
-            identities: self.identities,
-            seed: self.seed,
-            limits: self.limits.clone(),
-            request_timeout: self.timing.request_timeout,
-            load_retry: self.timing.heartbeat,
-        }
-    }
 }
 
 #[derive(Clone, Debug)]
@@ -151,7 +128,6 @@ enum Voters {
 /// A builder of [`Config`].
 #[derive(Clone, Debug)]
 pub struct ConfigBuilder {
-    id: NodeId,
     voters: Voters,
     learners: Vec<NodeId>,
     config: Config,
@@ -185,14 +161,14 @@ impl ConfigBuilder {
     /// depends on the seed, unless [`identities`](Self::identities) says so.
     #[must_use]
     pub const fn seed(mut self, seed: u64) -> Self {
-        self.config.seed = seed;
+        self.config.replica.seed = seed;
         self
     }
 
     /// Sets the source of the identities of this node's storage and of its starts. Default: the operating system.
     #[must_use]
     pub const fn identities(mut self, source: IdentitySource) -> Self {
-        self.config.identities = source;
+        self.config.replica.identities = source;
         self
     }
 
@@ -209,6 +185,7 @@ impl ConfigBuilder {
     #[must_use]
     pub const fn heartbeat_interval(mut self, interval: Duration) -> Self {
         self.config.timing.heartbeat = interval;
+        self.config.replica.load_retry = interval;
         self
     }
 
@@ -226,7 +203,7 @@ impl ConfigBuilder {
     /// timed out, and a proposal is reported as unknown. Default: 2 s.
     #[must_use]
     pub const fn request_timeout(mut self, timeout: Duration) -> Self {
-        self.config.timing.request_timeout = timeout;
+        self.config.replica.request_timeout = timeout;
         self
     }
 
@@ -247,7 +224,7 @@ impl ConfigBuilder {
     /// Sets the limits on messages, queues and memory.
     #[must_use]
     pub const fn limits(mut self, limits: LogLimits) -> Self {
-        self.config.limits = limits;
+        self.config.replica.limits = limits;
         self
     }
 
@@ -282,22 +259,23 @@ impl ConfigBuilder {
     /// [`ConfigError`] for the first rule that is broken.
     pub fn build(self) -> Result<Config, ConfigError> {
         let Self {
-            id,
             voters,
             learners,
             mut config,
         } = self;
         config.check()?;
-        config.seed = config.identities.timing_seed(config.seed, config.id);
+        let replica = &mut config.replica;
+        let id = replica.id;
+        replica.seed = replica.identities.timing_seed(replica.seed, id);
         let phases = match voters {
             Voters::Phases(phases) => Some(phases),
             Voters::Majority(voters) if voters.is_empty() && learners.is_empty() => None,
             Voters::Majority(voters) => Some(majority(voters)?),
         };
         if let Some(phases) = phases {
-            config.founding = Membership::new(phases, learners)
+            replica.founding = Membership::new(phases, learners)
                 .map_err(|node| ConfigError::Duplicate { node })?;
-            if !config.founding.contains(id) {
+            if !replica.founding.contains(id) {
                 return Err(ConfigError::NotAMember { node: id });
             }
         }
@@ -315,12 +293,13 @@ impl ConfigBuilder {
         config.pre_vote = false;
         config.snapshot_bandwidth = None;
         config.quiesce_after = None;
-        config.identities = IdentitySource::Silent;
+        config.replica.identities = IdentitySource::Silent;
+        config.replica.load_retry = Duration::ZERO;
         config.timing.heartbeat = Duration::ZERO;
         config.timing.election_min = Duration::ZERO;
         config.timing.election_max = Duration::ZERO;
         config.timing.commit_delay = Duration::ZERO;
-        config.limits.in_flight_messages = 1;
+        config.replica.limits.in_flight_messages = 1;
         Ok(config)
     }
 }
@@ -376,6 +355,6 @@ impl Config {
                 priority: self.priority,
             });
         }
-        Ok(self.limits.check()?)
+        Ok(self.replica.limits.check()?)
     }
 }

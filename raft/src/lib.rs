@@ -33,7 +33,6 @@ extern crate std;
 
 mod codec;
 mod config;
-mod disaster;
 mod election;
 mod error;
 mod event;
@@ -50,6 +49,7 @@ pub mod planted;
 mod progress;
 mod raft;
 mod record;
+mod recovery;
 mod relay;
 mod replicated;
 mod restore;

@@ -88,7 +88,7 @@ impl Node {
         let id = self.replica.id();
         match membership.storage_of(id) {
             Some(storage) => storage == self.replica.storage(),
-            None => membership.is_voter(id) && self.config.founding.is_voter(id),
+            None => membership.is_voter(id) && self.config.replica.founding.is_voter(id),
         }
     }
 
@@ -123,7 +123,7 @@ impl Node {
     pub(crate) fn profile(&self) -> Profile {
         // Without links to a quorum, a successor would only depose the leader.
         let could_lead = || {
-            let reached = [self.linked().as_slice(), &[self.config.id]].concat();
+            let reached = [self.linked().as_slice(), &[self.replica.id()]].concat();
             self.can_elect(&reached) && self.can_hold(&reached)
         };
         let priority = self.config.priority;
@@ -256,7 +256,7 @@ impl Node {
             spread = self.replica.disk.allow(spread);
         }
         let spread = u64::try_from(spread.as_nanos()).unwrap_or(u64::MAX);
-        let draw = mix(self.config.seed, mix(self.term.0, attempt));
+        let draw = mix(self.config.replica.seed, mix(self.term.0, attempt));
         let extra = if spread == 0 { 0 } else { draw % spread };
         // A witness lets the other voters campaign first.
         let shortest = if self.config.witness {

@@ -269,7 +269,7 @@ impl Raft {
                         && term == self.node.term
                         && !candidate.pre
                     {
-                        let verdict = candidate.record(self.node.config.id, true);
+                        let verdict = candidate.record(self.node.replica.id(), true);
                         self.count_votes(verdict);
                     }
                 }

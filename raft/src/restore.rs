@@ -23,9 +23,9 @@ impl Raft {
     ///
     /// [`RestoreError`] if the stored state cannot belong to this node. Nothing has been changed.
     pub fn new(mut config: Config, restored: Restored, now: Instant) -> Result<Self, RestoreError> {
-        let stored = StoredState::read(config.replica(), &restored)?;
+        let stored = StoredState::read(config.replica.clone(), &restored)?;
         let HardState { term, vote } = stored.protocol;
-        config.founding = stored.founding.clone();
+        config.replica.founding = stored.founding.clone();
         let log = restored.read_log(stored.founding.clone())?;
         let mut replica = stored.start(log, &restored, now)?;
         replica.pipeline.restores_snapshots = !config.witness;
@@ -67,7 +67,7 @@ impl Raft {
 
     /// Lets the only voter of a cluster start an election at once, because it has no leader to wait for.
     fn expire_if_alone(&mut self) {
-        let alone = self.node.membership().voters() == [self.node.config.id];
+        let alone = self.node.membership().voters() == [self.node.replica.id()];
         if let Role::Follower(follower) = &mut self.role
             && alone
         {

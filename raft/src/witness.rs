@@ -16,7 +16,7 @@ use crate::node::{Node, Note};
 /// Rejects a request of the application, which only a node with a state machine could answer.
 #[cold]
 pub(crate) fn reject(node: &Node, command: Option<Bytes>) -> Rejected {
-    let leader = node.replica.leader.filter(|id| *id != node.config.id);
+    let leader = node.replica.leader.filter(|id| *id != node.replica.id());
     let refusal = match leader {
         _ if node.replica.stopped => Refusal::Stopped,
         Some(_) => Refusal::NotLeader,

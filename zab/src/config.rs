@@ -28,12 +28,9 @@ use crate::ConfigError;
 /// ```
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Config {
-    pub(crate) id: NodeId,
-    pub(crate) founding: Membership,
-    pub(crate) seed: u64,
-    pub(crate) identities: IdentitySource,
+    /// The settings that all replicated logs have.
+    pub(crate) replica: ReplicaSettings<Membership>,
     pub(crate) timing: Timing,
-    pub(crate) limits: LogLimits,
     pub(crate) epoch_entries: u64,
     pub(crate) election: ElectionKind,
     pub(crate) forward: bool,
@@ -62,7 +59,6 @@ pub(crate) struct Timing {
     pub(crate) notification_min: Duration,
     pub(crate) notification_max: Duration,
     pub(crate) commit_delay: Duration,
-    pub(crate) request_timeout: Duration,
 }
 
 impl Config {
@@ -73,10 +69,7 @@ impl Config {
             voters: Voters::Majority(Vec::new()),
             learners: Vec::new(),
             config: Self {
-                id,
-                founding: Membership::unknown(),
-                seed: 0,
-                identities: IdentitySource::System,
+                replica: ReplicaSettings::new(id, Membership::unknown()),
                 timing: Timing {
                     heartbeat: Duration::from_millis(50),
                     sync_limit: Duration::from_secs(1),
@@ -84,9 +77,7 @@ impl Config {
                     notification_min: Duration::from_millis(200),
                     notification_max: Duration::from_secs(10),
                     commit_delay: Duration::from_micros(500),
-                    request_timeout: Duration::from_secs(2),
                 },
-                limits: LogLimits::default(),
                 epoch_entries: u64::from(u32::MAX),
                 election: ElectionKind::Fast,
                 forward: true,
@@ -99,25 +90,12 @@ impl Config {
     /// Returns the id of the node.
     #[must_use]
     pub const fn id(&self) -> NodeId {
-        self.id
+        self.replica.id
     }
 
     /// Returns how long entries on the same link may delay a heartbeat.
     pub(crate) fn heartbeat_delay(&self) -> Duration {
         self.timing.sync_limit / 8
-    }
-
-    /// Returns the settings that all replicated logs have.
-    pub(crate) fn replica(&self) -> ReplicaSettings<Membership> {
-        ReplicaSettings {
-            id: self.id,
-            founding: self.founding.clone(),
-            identities: self.identities,
-            seed: self.seed,
-            limits: self.limits.clone(),
-            request_timeout: self.timing.request_timeout,
-            load_retry: self.timing.heartbeat,
-        }
     }
 }
 
@@ -164,7 +142,7 @@ impl ConfigBuilder {
     /// Sets the seed of the [`identities`](Self::identities), for the sources that need one. Default: 0.
     #[must_use]
     pub const fn seed(mut self, seed: u64) -> Self {
-        self.config.seed = seed;
+        self.config.replica.seed = seed;
         self
     }
 
@@ -172,7 +150,7 @@ impl ConfigBuilder {
     /// system.
     #[must_use]
     pub const fn identities(mut self, source: IdentitySource) -> Self {
-        self.config.identities = source;
+        self.config.replica.identities = source;
         self
     }
 
@@ -199,6 +177,7 @@ impl ConfigBuilder {
     #[must_use]
     pub const fn heartbeat_interval(mut self, interval: Duration) -> Self {
         self.config.timing.heartbeat = interval;
+        self.config.replica.load_retry = interval;
         self
     }
 
@@ -247,7 +226,7 @@ impl ConfigBuilder {
     /// After the time-out, reads are refused as timed out, and proposals are reported with an unknown outcome.
     #[must_use]
     pub const fn request_timeout(mut self, timeout: Duration) -> Self {
-        self.config.timing.request_timeout = timeout;
+        self.config.replica.request_timeout = timeout;
         self
     }
 
@@ -268,7 +247,7 @@ impl ConfigBuilder {
     /// Sets the limits of memory, messages and requests.
     #[must_use]
     pub const fn limits(mut self, limits: LogLimits) -> Self {
-        self.config.limits = limits;
+        self.config.replica.limits = limits;
         self
     }
 
@@ -300,7 +279,9 @@ impl ConfigBuilder {
             mut config,
         } = self;
         config.check()?;
-        config.seed = config.identities.timing_seed(config.seed, config.id);
+        let replica = &mut config.replica;
+        let id = replica.id;
+        replica.seed = replica.identities.timing_seed(replica.seed, id);
         let phases = match voters {
             Voters::Phases(phases) => Some(phases),
             Voters::Majority(voters) if voters.is_empty() && learners.is_empty() => None,
@@ -310,10 +291,10 @@ impl ConfigBuilder {
             }
         };
         if let Some(phases) = phases {
-            config.founding = Membership::new(phases, learners)
+            replica.founding = Membership::new(phases, learners)
                 .map_err(|node| ConfigError::Duplicate { node })?;
-            if !config.founding.contains(config.id) {
-                return Err(ConfigError::NotAMember { node: config.id });
+            if !replica.founding.contains(id) {
+                return Err(ConfigError::NotAMember { node: id });
             }
         }
         Ok(config)
@@ -327,7 +308,8 @@ impl ConfigBuilder {
     /// [`ConfigError`] as [`build`](Self::build).
     pub fn for_exploration(self) -> Result<Config, ConfigError> {
         let mut config = self.build()?;
-        config.identities = IdentitySource::Silent;
+        config.replica.identities = IdentitySource::Silent;
+        config.replica.load_retry = Duration::ZERO;
         config.timing = Timing {
             heartbeat: Duration::ZERO,
             sync_limit: Duration::ZERO,
@@ -335,7 +317,6 @@ impl ConfigBuilder {
             notification_min: Duration::ZERO,
             notification_max: Duration::ZERO,
             commit_delay: Duration::ZERO,
-            request_timeout: config.timing.request_timeout,
         };
         Ok(config)
     }
@@ -361,6 +342,6 @@ impl Config {
                 entries: self.epoch_entries,
             });
         }
-        Ok(self.limits.check()?)
+        Ok(self.replica.limits.check()?)
     }
 }

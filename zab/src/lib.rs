@@ -29,7 +29,6 @@ extern crate std;
 
 mod codec;
 mod config;
-mod disaster;
 mod election;
 mod error;
 mod event;
@@ -43,6 +42,7 @@ mod node;
 #[cfg_attr(not(feature = "planted"), doc(hidden))]
 pub mod planted;
 mod record;
+mod recovery;
 mod replicated;
 mod types;
 mod wire;

@@ -56,7 +56,7 @@ impl Zab {
     ///
     /// [`RestoreError`] if the storage does not belong to this node. Nothing has been changed.
     pub fn new(config: Config, restored: Restored, now: Instant) -> Result<Self, RestoreError> {
-        let stored = StoredState::read(config.replica(), &restored)?;
+        let stored = StoredState::read(config.replica.clone(), &restored)?;
         let hard = stored.protocol;
         let log = restored.read_log(stored.founding.clone())?;
         let founders = stored.founding.phases().cloned();

@@ -26,12 +26,9 @@ use super::{ConfigError, Membership};
 /// ```
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Config {
-    pub(crate) id: NodeId,
-    pub(crate) founding: Membership,
-    pub(crate) seed: u64,
-    pub(crate) identities: IdentitySource,
+    /// The settings that all replicated logs have.
+    pub(crate) replica: ReplicaSettings<Membership>,
     pub(crate) timing: Timing,
-    pub(crate) limits: LogLimits,
     pub(crate) forward: bool,
     pub(crate) fast: bool,
     pub(crate) quorum_reads: bool,
@@ -57,7 +54,6 @@ pub(crate) struct Timing {
     pub(crate) round: Duration,
     pub(crate) heartbeat: Duration,
     pub(crate) commit_delay: Duration,
-    pub(crate) request_timeout: Duration,
 }
 
 impl Config {
@@ -65,21 +61,15 @@ impl Config {
     #[must_use]
     pub fn builder(id: NodeId) -> ConfigBuilder {
         ConfigBuilder {
-            id,
             voters: Voters::Majority(Vec::new()),
             learners: Vec::new(),
             config: Self {
-                id,
-                founding: Membership::unknown(),
-                seed: 0,
-                identities: IdentitySource::System,
+                replica: ReplicaSettings::new(id, Membership::unknown()),
                 timing: Timing {
                     round: Duration::from_millis(100),
                     heartbeat: Duration::from_millis(50),
                     commit_delay: Duration::from_micros(500),
-                    request_timeout: Duration::from_secs(2),
                 },
-                limits: LogLimits::default(),
                 forward: true,
                 fast: false,
                 quorum_reads: false,
@@ -95,20 +85,7 @@ impl Config {
     /// Returns the node that these settings are for.
     #[must_use]
     pub const fn id(&self) -> NodeId {
-        self.id
-    }
-
-    /// Returns the settings that all replicated logs have.
-    pub(crate) fn replica(&self) -> ReplicaSettings<Membership> {
-        ReplicaSettings {
-            id: self.id,
-            founding: self.founding.clone(),
-            identities: self.identities,
-            seed: self.seed,
-            limits: self.limits.clone(),
-            request_timeout: self.timing.request_timeout,
-            load_retry: self.timing.heartbeat,
-        }
+        self.replica.id
     }
 }
 
@@ -121,7 +98,6 @@ enum Voters {
 /// A builder of a [`Config`].
 #[derive(Clone, Debug)]
 pub struct ConfigBuilder {
-    id: NodeId,
     voters: Voters,
     learners: Vec<NodeId>,
     config: Config,
@@ -169,14 +145,14 @@ impl ConfigBuilder {
     /// [`identities`](Self::identities) says so. Default: 0.
     #[must_use]
     pub const fn seed(mut self, seed: u64) -> Self {
-        self.config.seed = seed;
+        self.config.replica.seed = seed;
         self
     }
 
     /// Sets the source of the identities of this node's storage and of its starts. Default: the operating system.
     #[must_use]
     pub const fn identities(mut self, source: IdentitySource) -> Self {
-        self.config.identities = source;
+        self.config.replica.identities = source;
         self
     }
 
@@ -193,6 +169,7 @@ impl ConfigBuilder {
     #[must_use]
     pub const fn heartbeat_interval(mut self, interval: Duration) -> Self {
         self.config.timing.heartbeat = interval;
+        self.config.replica.load_retry = interval;
         self
     }
 
@@ -211,7 +188,7 @@ impl ConfigBuilder {
     /// Default: 2 s.
     #[must_use]
     pub const fn request_timeout(mut self, timeout: Duration) -> Self {
-        self.config.timing.request_timeout = timeout;
+        self.config.replica.request_timeout = timeout;
         self
     }
 
@@ -284,7 +261,7 @@ impl ConfigBuilder {
     /// Sets the limits on memory, messages and requests.
     #[must_use]
     pub const fn limits(mut self, limits: LogLimits) -> Self {
-        self.config.limits = limits;
+        self.config.replica.limits = limits;
         self
     }
 
@@ -303,13 +280,14 @@ impl ConfigBuilder {
     /// [`ConfigError`] for the first rule that is broken.
     pub fn build(self) -> Result<Config, ConfigError> {
         let Self {
-            id,
             voters,
             learners,
             mut config,
         } = self;
         config.check()?;
-        config.seed = config.identities.timing_seed(config.seed, config.id);
+        let replica = &mut config.replica;
+        let id = replica.id;
+        replica.seed = replica.identities.timing_seed(replica.seed, id);
         let phases = match voters {
             Voters::Phases(phases) => Some(phases),
             Voters::Majority(voters) if voters.is_empty() && learners.is_empty() => None,
@@ -324,8 +302,8 @@ impl ConfigBuilder {
             return Err(ConfigError::NoFastQuorums);
         }
         if let Some(phases) = phases {
-            config.founding = Membership::founding(phases, learners)?;
-            if !config.founding.contains(id) {
+            replica.founding = Membership::founding(phases, learners)?;
+            if !replica.founding.contains(id) {
                 return Err(ConfigError::NotAMember { node: id });
             }
         }
@@ -340,7 +318,8 @@ impl ConfigBuilder {
     /// [`ConfigError`] as [`build`](Self::build).
     pub fn for_exploration(self) -> Result<Config, ConfigError> {
         let mut config = self.build()?;
-        config.identities = IdentitySource::Silent;
+        config.replica.identities = IdentitySource::Silent;
+        config.replica.load_retry = Duration::ZERO;
         config.timing.round = Duration::ZERO;
         config.timing.heartbeat = Duration::ZERO;
         config.timing.commit_delay = Duration::ZERO;
@@ -379,6 +358,6 @@ impl Config {
                 });
             }
         }
-        Ok(self.limits.check()?)
+        Ok(self.replica.limits.check()?)
     }
 }

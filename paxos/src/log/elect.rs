@@ -126,7 +126,7 @@ impl Election {
             self.before.clear();
         }
         let spread = u64::try_from(length.as_nanos() / 4).unwrap_or(u64::MAX);
-        let draw = mix(node.config.seed, mix(self.round.0, 0x726f_756e));
+        let draw = mix(node.config.replica.seed, mix(self.round.0, 0x726f_756e));
         let extra = if spread == 0 { 0 } else { draw % spread };
         self.ends = node.replica.now + length + Duration::from_nanos(extra);
         let me = node.id();

@@ -100,7 +100,7 @@ impl Node {
     }
 
     pub(crate) const fn id(&self) -> NodeId {
-        self.config.id
+        self.replica.id()
     }
 
     /// Returns the configuration in force here.
@@ -133,14 +133,14 @@ impl Node {
         let membership = self.membership();
         let other = match membership.storage_of(self.id()) {
             Some(storage) => storage != self.replica.storage(),
-            None => self.config.founding.phases().is_none(),
+            None => self.config.replica.founding.phases().is_none(),
         };
         other && membership.is_voter(self.id())
     }
 
     /// Returns when a request that begins now is given up.
     pub(crate) fn request_deadline(&self) -> Instant {
-        self.replica.now + self.replica.disk.allow(self.config.timing.request_timeout)
+        self.replica.now + self.replica.disk.allow(self.config.replica.request_timeout)
     }
 
     /// Returns the time of `count` election rounds, for a step that also waits for syncs.

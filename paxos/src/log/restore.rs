@@ -23,8 +23,9 @@ pub(super) fn restore(
     now: Instant,
 ) -> Result<(Node, Leases), RestoreError> {
     let is_new = restored.state.is_none();
-    let stored = StoredState::read(config.replica(), &restored).map_err(RestoreError::shared)?;
-    config.founding = stored.founding.clone();
+    let stored =
+        StoredState::read(config.replica.clone(), &restored).map_err(RestoreError::shared)?;
+    config.replica.founding = stored.founding.clone();
     let mut node = read_log(config, stored, restored, now)?;
     if !node.replica.is_founded {
         node.write_state();
@@ -149,7 +150,7 @@ fn read_history(
             (History::new(base, membership), meta.index())
         }
         None => (
-            History::new(LogIndex::START, config.founding.clone()),
+            History::new(LogIndex::START, config.replica.founding.clone()),
             LogIndex::START,
         ),
     };

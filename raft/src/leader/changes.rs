@@ -99,7 +99,7 @@ impl Leader {
     /// Starts a transfer of the leadership.
     pub(crate) fn transfer(&mut self, node: &mut Node, to: NodeId) -> Result<(), Refusal> {
         let successor = self.changes.transfer.as_ref().map(|transfer| transfer.to);
-        if to != successor.unwrap_or(node.config.id) {
+        if to != successor.unwrap_or_else(|| node.replica.id()) {
             self.check_idle(node)?;
             Transfer::to(node, &self.peers, to)?;
             if !can_elect(node, &self.peers) {

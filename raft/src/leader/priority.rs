@@ -68,7 +68,7 @@ impl Preferred {
 pub(super) fn can_elect(node: &Node, peers: &[Peer]) -> bool {
     let ready = peers.iter().filter(|peer| keeps_up(node, peer));
     node.can_elect(&Vec::from_iter(
-        ready.map(|peer| peer.id).chain([node.config.id]),
+        ready.map(|peer| peer.id).chain([node.replica.id()]),
     ))
 }
 

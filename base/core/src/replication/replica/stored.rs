@@ -57,7 +57,7 @@ pub trait Members: Encode + Decode + Clone {
 }
 
 /// The settings that all replicated logs have.
-#[derive(Clone, Debug)]
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct ReplicaSettings<C> {
     /// The id of this node.
     pub id: NodeId,
@@ -73,6 +73,22 @@ pub struct ReplicaSettings<C> {
     pub request_timeout: Duration,
     /// How long to wait before requesting entries again that the storage did not have.
     pub load_retry: Duration,
+}
+
+impl<C> ReplicaSettings<C> {
+    /// Returns the defaults of all logs.
+    #[must_use]
+    pub fn new(id: NodeId, founding: C) -> Self {
+        Self {
+            id,
+            founding,
+            identities: IdentitySource::System,
+            seed: 0,
+            limits: LogLimits::default(),
+            request_timeout: Duration::from_secs(2),
+            load_retry: Duration::from_millis(50),
+        }
+    }
 }
 
 impl<P: ProtocolState, C: Members> StoredState<P, C> {

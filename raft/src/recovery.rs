@@ -17,7 +17,7 @@ impl Recoverable for Raft {
         };
         let stamp = state.term.stamp();
         Genesis::new(
-            &config.replica(),
+            &config.replica.clone(),
             &state,
             LogPosition { stamp, index },
             origin,

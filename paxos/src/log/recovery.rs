@@ -14,7 +14,7 @@ impl Recoverable for MultiPaxos {
     type Config = Config;
 
     fn genesis(config: &Config, index: LogIndex, origin: &[u8]) -> Genesis {
-        let proposer = config.founding.voters().first().copied();
+        let proposer = config.replica.founding.voters().first().copied();
         let promised = Ballot::START.next_classic(proposer.unwrap_or_default());
         let (state, stamp) = (
             HardState {
@@ -24,7 +24,7 @@ impl Recoverable for MultiPaxos {
             promised.stamp(),
         );
         Genesis::new(
-            &config.replica(),
+            &config.replica.clone(),
             &state,
             LogPosition { stamp, index },
             origin,

@@ -20,7 +20,7 @@ impl Recoverable for Zab {
         // The snapshot counts as the only entry of the epoch, because the counter of a zxid has 32 bits.
         let stamp = epoch.stamp(index.previous());
         Genesis::new(
-            &config.replica(),
+            &config.replica.clone(),
             &state,
             LogPosition { stamp, index },
             origin,
