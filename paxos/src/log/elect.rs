@@ -8,7 +8,8 @@
 //! that leader alone. Logs are not compared: phase 1 fetches what the new leader lacks.
 //!
 //! A leader may hear of a voter that has promised a higher ballot and hears no leader of that ballot. Then the leader
-//! prepares a still higher ballot itself. Otherwise that voter's vote would be missing until the next election.
+//! prepares a still higher ballot itself. Otherwise that voter's vote would be missing until the next election. The
+//! same holds for a learner that has made such a promise as a voter: it would refuse all entries.
 //!
 //! A node raises the ballot that it follows only by what other nodes say of themselves, not by what they say of third
 //! nodes. Otherwise ballots could outbid each other forever.
@@ -46,6 +47,8 @@ pub(crate) struct Election {
     fresh: bool,
     /// The highest ballot that others have reported. The next ballot of this node is above it.
     floor: Ballot,
+    /// The first round in which a learner has refused this node's ballot.
+    refused_by_learner: Option<Round>,
     /// Whether this node has let voters of higher priority take over first in the last round.
     yielded: bool,
     /// For how many rounds in a row this leader could have handed over to a voter of higher priority.
@@ -95,6 +98,7 @@ impl Election {
             content: false,
             fresh: false,
             floor: Ballot::START,
+            refused_by_learner: None,
             yielded: false,
             ready_rounds: 0,
             handovers: 0,
@@ -214,6 +218,11 @@ impl Election {
         self.floor = self.floor.max(by);
     }
 
+    /// Notes that a learner has promised a ballot above this node's.
+    pub(crate) fn on_learner_nack(&mut self) {
+        self.refused_by_learner.get_or_insert(self.round);
+    }
+
     /// Returns a ballot of this node above all that it knows, and follows it.
     pub(crate) fn next_ballot(&mut self, node: &Node) -> Ballot {
         let highest = self.follows.max(self.ballot).max(self.floor);
@@ -221,6 +230,7 @@ impl Election {
         self.follows = self.ballot;
         self.content = true;
         self.fresh = true;
+        self.refused_by_learner = None;
         self.ready_rounds = 0;
         self.ballot
     }
@@ -283,6 +293,13 @@ impl Election {
             let above = stranded.map(|answer| answer.follows).max();
             if let Some(above) = above.filter(|above| *above > self.ballot) {
                 self.outbid(above);
+                return true;
+            }
+            // A learner may follow a later leader. It does not if a quorum has followed this node after its refusal.
+            if self
+                .refused_by_learner
+                .is_some_and(|round| round < self.round)
+            {
                 return true;
             }
         }

@@ -89,7 +89,8 @@ fn no_seed_breaks_fast_paxos() {
 
 #[test]
 fn lost_disks_are_replaced_while_the_voters_change() {
-    seeds::campaign(60, "")
+    // A learner had promised a higher ballot as a voter, and refused its leader forever.
+    seeds::campaign(60, "8714918305484191674")
         .replay_with("SYNOD_SEED={seed} cargo long-tests -p synod-paxos lost_disks")
         .run(&Cluster::losing_disks().simulation())
         .assert_reached(&[

@@ -303,6 +303,10 @@ impl MultiPaxos {
             return self.node.replica.drop_message();
         }
         self.election.outbid(ballot);
+        let membership = self.node.membership();
+        if membership.contains(from) && !membership.is_voter(from) {
+            self.election.on_learner_nack();
+        }
         if let Role::Candidate(candidate) = &mut self.role
             && candidate.on_nack(from)
         {

@@ -209,7 +209,7 @@ impl MultiPaxos {
         if takes_over {
             self.take_over(match phase {
                 Phase::Two if self.election.content => {
-                    "a voter that hears no leader has promised a higher ballot"
+                    "a member that hears no leader has promised a higher ballot"
                 }
                 Phase::Two | Phase::One | Phase::None => "nobody leads whom it hears",
             });

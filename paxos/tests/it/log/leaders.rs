@@ -7,7 +7,7 @@ use synod_paxos::log::Body;
 use synod_testkit::{cases, with_limits};
 
 use super::cluster::{Actions, Cluster, LONGEST_ROUND, i, led, ms, n};
-use super::solo::{b, recovered};
+use super::solo::{Peers, Solo, b, recovered};
 
 const LIMIT: core::time::Duration = LONGEST_ROUND.saturating_mul(4);
 
@@ -194,4 +194,25 @@ fn a_proposal_that_misses_a_hand_over_is_displaced_without_a_time_out() {
     cluster.run(ms(20));
     assert_eq!(cluster.leader(), Some(n(2)));
     assert_eq!(cluster.outcome(1, ticket), "displaced");
+}
+
+/// The learner was a voter when it made that promise. It would refuse all entries forever.
+#[test]
+fn a_leader_outbids_the_promise_of_a_learner() {
+    let mut solo = Solo::with(1, 1, |builder| builder.learners([n(4)]));
+    let run = |solo: &mut Solo| {
+        for _ in 0..6 {
+            solo.wait(ms(100));
+            solo.settle();
+        }
+    };
+    run(&mut solo);
+    let (own, high) = (solo.ballot(), b(8, 4));
+    solo.say(9, high, Body::Nack);
+    run(&mut solo);
+    assert_eq!(solo.ballot(), own, "node 9 is not a member");
+
+    solo.say(4, high, Body::Nack);
+    run(&mut solo);
+    assert_eq!((solo.role(), solo.ballot()), (Role::Leader, b(10, 1)));
 }
