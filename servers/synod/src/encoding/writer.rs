@@ -6,19 +6,20 @@
 //! Forced inlining keeps a small command cheap. A debug build goes without it, because its frames
 //! would grow and limit the depth of a state.
 
+mod serializer;
+
 use std::collections::BTreeSet;
 
-use rmp_serde::MSGPACK_EXT_STRUCT_NAME as EXTENSION;
 use rmp_serde::encode::Error;
-use serde::ser::{self, Serialize, SerializeMap as _, Serializer};
+use serde::ser::{Serialize, Serializer as _};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::order::{Kind, LIST, SET, Step, Trial};
-use super::{FORMAT, MAX_DEPTH, NIL, SOME, VARIANT};
+use super::order::{Kind, Step, Trial};
+use super::{FORMAT, VARIANT};
 
 type Result<T = ()> = std::result::Result<T, Error>;
 
-/// A serializer that writes what `rmp_serde` writes, except for [`SOME`], and limits the depth.
+/// A serializer that writes what `rmp_serde` writes, except for [`SOME`](super::SOME), and limits the depth.
 pub(super) struct Writer {
     pub(super) out: Vec<u8>,
     mode: Mode,
@@ -236,6 +237,14 @@ impl Group<'_> {
         self.item(value)
     }
 
+    /// Writes a field of a struct.
+    #[cfg_attr(not(debug_assertions), inline(always))]
+    fn field<T: Serialize + ?Sized>(&mut self, name: &'static str, value: &T) -> Result {
+        self.writer.serialize_str(name)?;
+        self.writer.enter(|| Step::Name(name.into()));
+        self.item(value)
+    }
+
     /// Writes the key of an entry. A struct with `flatten` is a map that announces no length.
     fn key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result {
         let start = self.writer.out.len();
@@ -310,188 +319,4 @@ fn write_header([short, medium, long]: Markers, len: usize, out: &mut Vec<u8>) -
         [a, b, c, d] => out.extend([long, a, b, c, d]),
     }
     Ok(())
-}
-
-/// Returns `None` for a NaN, and drops the sign of a zero. Processors differ in the bits of a NaN
-/// and in the result of `0.0.max(-0.0)`.
-fn portable(value: f64) -> Option<f64> {
-    (!value.is_nan()).then_some(value + 0.0)
-}
-
-/// Defines methods that take no generic value. Each has the form `name(parameters) -> T = body;`.
-macro_rules! methods {
-    ($self:ident: $($method:ident($($name:tt: $type:ty),*) -> $output:ty = $body:expr;)*) => {$(
-        #[cfg_attr(not(debug_assertions), inline(always))]
-        fn $method($self, $($name: $type),*) -> Result<$output> {
-            $body
-        }
-    )*};
-}
-
-/// Leaves values without parts to `rmp_serde`, which writes an integer in its shortest form.
-macro_rules! scalars {
-    ($($method:ident($type:ty))*) => {
-        methods! { self: $($method(value: $type) -> () = self.plain().$method(value);)* }
-    };
-}
-
-impl<'a> Serializer for &'a mut Writer {
-    type Ok = ();
-    type Error = Error;
-    type SerializeSeq = Group<'a>;
-    type SerializeTuple = Group<'a>;
-    type SerializeTupleStruct = Group<'a>;
-    type SerializeTupleVariant = Group<'a>;
-    type SerializeMap = Group<'a>;
-    type SerializeStruct = Group<'a>;
-    type SerializeStructVariant = Group<'a>;
-
-    scalars! {
-        serialize_i8(i8) serialize_i16(i16) serialize_i32(i32) serialize_i64(i64)
-        serialize_u8(u8) serialize_u16(u16) serialize_u32(u32) serialize_u64(u64)
-        serialize_bool(bool) serialize_char(char) serialize_bytes(&[u8])
-    }
-
-    methods! { self:
-        serialize_u128(value: u128) -> () = self.number(value, u64::try_from(value).ok());
-        serialize_i128(value: i128) -> () = match u128::try_from(value) {
-            Ok(unsigned) => self.serialize_u128(unsigned),
-            Err(_) => self.number(value, i64::try_from(value).ok()),
-        };
-        serialize_f32(value: f32) -> () = self.number(value, Some(portable(value.into())));
-        serialize_f64(value: f64) -> () = self.number(value, Some(portable(value)));
-        serialize_unit_struct(_: &str) -> () = self.open(SEQ, 0)?.close();
-        serialize_none() -> () = self.serialize_unit();
-        serialize_unit_variant(_: &str, _: u32, name: &str) -> () = self.serialize_str(name);
-        serialize_seq(len: Option<usize>) -> Group<'a> =
-            self.open_sequence(len.unwrap_or(0), || None);
-        serialize_map(len: Option<usize>) -> Group<'a> = self.open(MAP, len.unwrap_or(0));
-        serialize_tuple(len: usize) -> Group<'a> = self.open(SEQ, len);
-        serialize_tuple_struct(_: &str, len: usize) -> Group<'a> = self.open(SEQ, len);
-        serialize_struct(_: &str, len: usize) -> Group<'a> = self.open(MAP, len);
-        serialize_tuple_variant(_: &str, _: u32, name: &'static str, len: usize) -> Group<'a> =
-            self.variant(name)?.open(SEQ, len);
-        serialize_struct_variant(_: &str, _: u32, name: &'static str, len: usize) -> Group<'a> =
-            self.variant(name)?.open(MAP, len);
-    }
-
-    fn is_human_readable(&self) -> bool {
-        false
-    }
-
-    /// Names are constants, for which this code shrinks to a few instructions.
-    #[cfg_attr(not(debug_assertions), inline(always))]
-    fn serialize_str(self, text: &str) -> Result {
-        // Decimal types write a negative zero as text, and read it without its sign.
-        let text = match text.strip_prefix('-') {
-            Some(zero) if self.mode == Mode::Digest && is_zero(zero) => zero,
-            Some(_) | None => text,
-        };
-        let Ok(len @ ..32) = u8::try_from(text.len()) else {
-            return self.plain().serialize_str(text);
-        };
-        self.out.push(0xa0 + len);
-        self.out.extend_from_slice(text.as_bytes());
-        Ok(())
-    }
-
-    #[inline]
-    fn serialize_unit(self) -> Result {
-        for _ in 0..self.somes {
-            self.descend()?;
-            self.out.extend(SOME);
-        }
-        self.out.push(NIL);
-        Ok(())
-    }
-
-    fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result {
-        // `struct Chain(Option<Box<Chain>>)` is deep without a sequence or a map.
-        self.somes += 1;
-        if self.somes > MAX_DEPTH {
-            return Err(Error::DepthLimitExceeded);
-        }
-        value.serialize(self)
-    }
-
-    fn serialize_newtype_struct<T: Serialize + ?Sized>(self, name: &str, value: &T) -> Result {
-        match name {
-            EXTENSION => return self.plain().serialize_newtype_struct(EXTENSION, value),
-            SET => self.declared = Some(Kind::Set),
-            LIST => self.declared = Some(Kind::List),
-            _ => {}
-        }
-        value.serialize(self)
-    }
-
-    fn serialize_newtype_variant<T>(self, _: &str, _: u32, name: &'static str, value: &T) -> Result
-    where
-        T: Serialize + ?Sized,
-    {
-        value.serialize(self.variant(name)?)
-    }
-
-    fn collect_seq<I: IntoIterator<Item: Serialize>>(self, items: I) -> Result {
-        let mut items = items.into_iter();
-        let mut group = self.open_sequence(items.size_hint().0, Kind::of::<I>)?;
-        items.try_for_each(|item| group.element(&item))?;
-        group.close()
-    }
-
-    fn collect_map<K: Serialize, V: Serialize, I>(self, entries: I) -> Result
-    where
-        I: IntoIterator<Item = (K, V)>,
-    {
-        let mut entries = entries.into_iter();
-        let mut group = self.open(MAP, entries.size_hint().0)?;
-        let is = |kind| Kind::of::<I>() == Some(kind);
-        if group.writer.mode == Mode::Sorted && is(Kind::Set) {
-            group.order = Order::Sorted(vec![0]);
-        } else if group.declared == Some(Kind::List) && is(Kind::List) {
-            group.order = Order::Kept;
-        }
-
-        entries.try_for_each(|(key, value)| group.serialize_entry(&key, &value))?;
-        group.close()
-    }
-}
-
-/// Implements one of serde's traits for [`Group`]. Each method has the form `name(key) = target;`.
-macro_rules! group {
-    ($trait:ident: $($method:ident($($key:ident)?) = $target:ident;)* $({ $($more:tt)* })?) => {
-        impl ser::$trait for Group<'_> {
-            type Ok = ();
-            type Error = Error;
-
-            $(#[cfg_attr(not(debug_assertions), inline(always))]
-            fn $method<T: Serialize + ?Sized>(&mut self, $($key: &'static str,)? value: &T) -> Result {
-                $(self.writer.serialize_str($key)?;)?
-                $(self.writer.enter(|| Step::Name($key.into()));)?
-                self.$target(value)
-            })*
-
-            methods! { self: end() -> () = self.close(); }
-
-            $($($more)*)?
-        }
-    };
-}
-
-group! { SerializeSeq: serialize_element() = element; }
-group! { SerializeTuple: serialize_element() = position; }
-group! { SerializeTupleStruct: serialize_field() = position; }
-group! { SerializeTupleVariant: serialize_field() = position; }
-group! { SerializeMap: serialize_key() = key; serialize_value() = item; }
-group! { SerializeStructVariant: serialize_field(key) = item; }
-group! { SerializeStruct: serialize_field(key) = item; {
-    fn skip_field(&mut self, key: &'static str) -> Result {
-        if self.writer.mode == Mode::Audit {
-            self.writer.omitted.insert(key);
-        }
-        Ok(())
-    }
-}}
-
-fn is_zero(decimal: &str) -> bool {
-    decimal.starts_with('0') && decimal.bytes().all(|byte| matches!(byte, b'0' | b'.'))
 }
