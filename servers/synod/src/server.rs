@@ -1,22 +1,23 @@
 //! The server: its settings, its start, and the handle to it.
 
+mod background;
 mod builder;
 mod comparison;
+mod compatibility;
 mod directory;
-mod driver;
-mod duties;
 mod event;
-mod inquiries;
+mod in_use;
 mod leadership;
+mod lifecycle_driver;
 mod links;
-mod open;
+mod peer_client;
+mod peer_request;
 mod protocol;
-mod readings;
 mod recovery;
 mod repair;
 mod restore;
 mod running;
-mod setup;
+mod settings_check;
 mod start;
 
 pub use builder::ServerBuilder;

@@ -20,7 +20,7 @@ use crate::engine::Options;
 use crate::files::DataDirectory;
 use crate::verification::Divergence;
 
-type Adjustments<T> = Vec<Box<dyn FnOnce(T) -> T + Send>>;
+pub(super) type Adjustments<T> = Vec<Box<dyn FnOnce(T) -> T + Send>>;
 
 /// A builder of a [`Server`](crate::Server). [`peers`](Self::peers) and [`data`](Self::data) are required;
 /// [`start`](Self::start) checks all settings.

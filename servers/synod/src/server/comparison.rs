@@ -13,7 +13,7 @@ use synod_monitor::Task;
 use synod_time::timeout;
 
 use super::event::Observer;
-use super::inquiries::{Members, compare};
+use super::peer_client::{Members, compare};
 use super::repair;
 use crate::endpoint::Endpoint;
 use crate::engine::{Options, State, contained, hash};

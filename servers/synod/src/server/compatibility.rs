@@ -1,4 +1,4 @@
-//! The inquiry by which a node asks members of other builds how they read commands.
+//! Asks members of other builds whether they read commands as this node does.
 //!
 //! Only their code can tell: serde shows no shape behind `tag`, `untagged` or `flatten`, and no
 //! default. The answer may depend on any value of a command, so it is not cached. All waiting
@@ -12,22 +12,17 @@ use bytes::Bytes;
 use futures::channel::mpsc::UnboundedReceiver;
 use futures::{FutureExt as _, StreamExt as _};
 use synod_core::machine::LinkId;
-use synod_core::{Clock as _, Decode, Encode as _, Instant, NodeId};
+use synod_core::{Clock as _, Decode, Instant, NodeId};
 use synod_node::stream::HandshakeError::{self, OutOfTurn, Timeout};
 use synod_time::timeout;
 
-use super::inquiries::Members;
+use super::peer_client::Members;
+use super::peer_request::{MAX_COMMANDS, PeerRequest};
 use crate::encoding::reading::disagreement;
-use crate::endpoint::{Question, Rules};
+use crate::endpoint::Question;
 use crate::failure::UPGRADE_MEMBER;
 use crate::runtime::lock;
 use crate::wire::ATTEMPT;
-
-/// The first word of the question. Pairs of commands follow, and the answer has their readings.
-const WORD: &[u8] = b"reading 1";
-
-/// The most commands in an inquiry.
-const COMMANDS: usize = 1024;
 
 /// The size at which an inquiry takes no further command.
 const BYTES: usize = 1 << 20;
@@ -56,7 +51,7 @@ pub(super) async fn run(members: Members<'_>, mut questions: UnboundedReceiver<Q
                     bytes += question.command.len() + question.reading.len();
                     batch.push(question);
                 }
-                if bytes < BYTES && batch.len() < COMMANDS {
+                if bytes < BYTES && batch.len() < MAX_COMMANDS {
                     next = questions.next().now_or_never().flatten();
                 }
             }
@@ -89,12 +84,12 @@ async fn inquire(
     let pairs = batch
         .iter()
         .map(|it| (it.command.clone(), it.reading.clone()));
-    let question = [WORD, &Vec::from_iter(pairs).to_bytes()].concat();
+    let request = PeerRequest::Readings(pairs.collect());
     let address = lock(&endpoint.gate.life).contacts.peers().remove(&node);
     let address = address.ok_or(OutOfTurn)?;
 
     endpoint.runtime.sleep(PAUSE).await;
-    let inquiry = links.inquire(node, &address, question.into());
+    let inquiry = links.inquire(node, &address, request.into_bytes());
     let answer = timeout(&endpoint.runtime, ATTEMPT, inquiry).await;
     match answer.map_err(|_| Timeout(ATTEMPT))?? {
         (from, answer) if from == node => Ok(Decode::decode_all(answer)?),
@@ -153,13 +148,4 @@ async fn ask(members: Members<'_>, silent: &Silent, batch: Vec<Question>) {
             ))
         }));
     }
-}
-
-/// Answers the inquiry, or returns `None` if it is another one.
-pub(super) fn answer(rules: &Rules, question: &Bytes) -> Option<Bytes> {
-    let mut rest = question.slice_ref(question.strip_prefix(WORD)?);
-    let count = u32::decode(&mut rest).ok()?;
-    let mut read = || Some(rules.reading(&Bytes::decode(&mut rest).ok()?));
-    let pairs = (0..count).take(COMMANDS).map(|_| read().zip(read()));
-    Some(pairs.collect::<Option<Vec<_>>>()?.to_bytes())
 }

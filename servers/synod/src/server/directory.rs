@@ -87,22 +87,26 @@ fn check(path: &DataDirectory, cluster: &Cluster) -> Result<(), StartError> {
     Ok(())
 }
 
-/// Records the kind of storage and the name of the cluster, unless the directory has them.
-pub(super) fn record(
-    path: &DataDirectory,
-    cluster: &Cluster,
-    has_own_storage: bool,
-) -> Result<(), StartError> {
-    let marker = has_own_storage.then(|| (OWN_STORAGE, String::new()));
-    let name = cluster.name.as_ref().map(|it| (NAME, format!("{it}\n")));
-    let failed = |error| StartError::directory(path, format!("{error}, then start the node"));
+/// The files that name the kind of storage and the cluster, each with its content.
+pub(super) struct Markers(Vec<(&'static str, String)>);
 
-    for (file, content) in marker.into_iter().chain(name) {
-        if !path.has(file).map_err(failed)? {
-            path.replace(file, content).map_err(failed)?;
-        }
+impl Markers {
+    pub(super) fn new(cluster: &Cluster, has_own_storage: bool) -> Self {
+        let storage = has_own_storage.then(|| (OWN_STORAGE, String::new()));
+        let name = cluster.name.as_ref().map(|it| (NAME, format!("{it}\n")));
+        Self(storage.into_iter().chain(name).collect())
     }
-    Ok(())
+
+    /// Writes the files that the directory lacks.
+    pub(super) fn record(self, path: &DataDirectory) -> Result<(), StartError> {
+        let failed = |error| StartError::directory(path, format!("{error}, then start the node"));
+        for (file, content) in self.0 {
+            if !path.has(file).map_err(failed)? {
+                path.replace(file, content).map_err(failed)?;
+            }
+        }
+        Ok(())
+    }
 }
 
 /// Reads the files beside the log. Peers tell a node the content of a missing or damaged card.

@@ -2,10 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
-use std::time::SystemTime;
 
-use bytes::Bytes;
-use futures::channel::oneshot;
 use futures::future::{BoxFuture, pending};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
@@ -17,8 +14,9 @@ use synod_time::timeout_at;
 use super::builder::Settings;
 use super::directory;
 use super::event::{Event, Observer};
+use super::in_use::InUse;
 use super::links::Links;
-use crate::api::unix_ms;
+use super::peer_request::{PeerRequest, card_of};
 use crate::endpoint::Endpoint;
 use crate::files::DataDirectory;
 use crate::membership::{Card, Input, Life, Output, Reply, Report, Step, Stop};
@@ -40,7 +38,7 @@ struct Io {
     runtime: Runtime,
     data: DataDirectory,
     /// Keeps the server from counting as stopped while a write outlasts the driver.
-    _in_use: Arc<oneshot::Sender<()>>,
+    _in_use: InUse,
 }
 
 impl Driver {
@@ -49,7 +47,7 @@ impl Driver {
         links: &Arc<dyn Links>,
         runtime: &Runtime,
         settings: &Settings,
-        in_use: &Arc<oneshot::Sender<()>>,
+        in_use: &InUse,
     ) -> Self {
         Self {
             life: Arc::clone(life),
@@ -57,7 +55,7 @@ impl Driver {
                 links: Arc::clone(links),
                 runtime: runtime.clone(),
                 data: settings.data.clone(),
-                _in_use: Arc::clone(in_use),
+                _in_use: in_use.clone(),
             }),
             observer: settings.observer(),
             tasks: BTreeMap::new(),
@@ -154,11 +152,12 @@ impl Driver {
 impl Io {
     async fn ask(self: Arc<Self>, address: String, peer: Option<NodeId>, card: Box<Card>) -> Input {
         let peer = peer.unwrap_or(ANY_NODE);
-        let reply = match self.links.inquire(peer, &address, stamped(*card)).await {
+        let request = PeerRequest::Card(card).into_bytes();
+        let reply = match self.links.inquire(peer, &address, request).await {
             Ok((from, _)) if ![from, ANY_NODE].contains(&peer) => {
                 Reply::Failed(format!("it is node {}", from.0))
             }
-            Ok((from, answer)) => match open(from, answer) {
+            Ok((from, answer)) => match card_of(from, answer) {
                 Some(card) => Reply::Card(Box::new(card)),
                 None => Reply::Failed("its answer is unreadable".into()),
             },
@@ -195,17 +194,6 @@ impl Io {
     }
 }
 
-/// Returns the function that answers the inquiries of other nodes.
-pub(super) fn respond(
-    life: Arc<Mutex<Life>>,
-    runtime: Runtime,
-) -> impl Fn(NodeId, Bytes) -> Option<Bytes> {
-    move |from, question| {
-        let call = open(from, question)?;
-        Some(stamped(lock(&life).answer(&call, runtime.now())))
-    }
-}
-
 /// Returns the function that tells the machine when a peer follows another process with its id.
 pub(super) fn note_refusal(life: Arc<Mutex<Life>>, runtime: Runtime) -> impl Fn(&TransportEvent) {
     move |event| {
@@ -225,17 +213,6 @@ pub(super) fn note_identity(life: Arc<Mutex<Life>>, runtime: Runtime, next: Obse
         }
         next(event);
     })
-}
-
-/// Seals a card with the present time.
-fn stamped(mut card: Card) -> Bytes {
-    card.unix_ms = unix_ms(SystemTime::now());
-    card.seal()
-}
-
-/// Reads a card, which must be that of the node that the transport has checked.
-fn open(from: NodeId, sealed: Bytes) -> Option<Card> {
-    Card::open(sealed).filter(|card| card.own.node == from)
 }
 
 fn event(report: Report) -> Event {

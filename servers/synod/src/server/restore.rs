@@ -9,7 +9,7 @@ use synod_node::backup::{RestoreOptions, RestoreReport};
 use super::builder::{ServerBuilder, Settings, adjusted};
 use super::event::Event;
 use super::protocol::Builders;
-use super::{directory, setup};
+use super::{directory, settings_check};
 use crate::durable::Durable;
 use crate::engine::{App, Engine, OnDisk};
 use crate::error::StartError;
@@ -80,7 +80,7 @@ fn fill_directory(
     options: RestoreOptions,
 ) -> Result<RestoreReport, StartError> {
     let mut settings = builder.settings;
-    let mut card = setup::check(&settings, Release::default())?.restored_card();
+    let mut card = settings_check::check(&settings, Release::default())?.restored_card();
     settings.id = card.own.node;
     let (id, data, voters) = (settings.id, &settings.data, &card.view.voters);
     if settings.join {
@@ -98,7 +98,7 @@ fn fill_directory(
     let backup = backup.map_err(StartError::Restore)?;
     card.key = Some(backup.genesis.cluster.0);
     let record = || {
-        directory::record(data, &settings.cluster, builder.storage.is_some())?;
+        directory::Markers::new(&settings.cluster, builder.storage.is_some()).record(data)?;
         directory::store_card(data, &card).map_err(failed)
     };
 

@@ -7,12 +7,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::Stream;
-use futures::channel::oneshot;
-use futures::future::Shared;
 use synod_core::{LogIndex, NodeId};
 use synod_node::{Handle, NodeError};
 use synod_time::timeout;
 
+use super::in_use::Released;
 use super::{ServerBuilder, leadership};
 use crate::addresses::{parse_address, parse_name};
 use crate::admin::AdminError;
@@ -40,7 +39,7 @@ pub(super) struct Running {
     pub(super) client_address: Option<SocketAddr>,
     pub(super) keeps_feed: bool,
     /// Resolves when the ports and the directory are free.
-    pub(super) ended: Shared<oneshot::Receiver<()>>,
+    pub(super) ended: Released,
     #[cfg(feature = "tls")]
     pub(super) tls: Option<(crate::tls::TlsFiles, synod_node::tls::Tls)>,
 }

@@ -1,0 +1,226 @@
+//! The requests that nodes send each other outside of the log, and their answers. Each travels as
+//! an inquiry of the transport, on a connection of its own.
+
+use std::sync::mpsc::TrySendError;
+use std::sync::{Arc, Mutex};
+use std::time::SystemTime;
+
+use bytes::Bytes;
+use synod_core::{Clock as _, Decode, Encode, LogIndex, NodeId};
+
+use crate::api::unix_ms;
+use crate::endpoint::Rules;
+use crate::engine::{Comparisons, Part, Shared, Transfer};
+use crate::membership::{Card, Life};
+use crate::runtime::{Runtime, lock};
+use crate::verification::BUSY;
+use crate::wire::CHUNK_TIMEOUT;
+
+// The words with which requests begin. No card begins with one, so a release that does not know a
+// word closes the connection. A change of the digest's definition needs a new word.
+const DIGEST: &[u8] = b"digest 2";
+const EARLIER_DIGEST: &[u8] = b"digest 1";
+const SNAPSHOT_PART: &[u8] = b"repair 1";
+const READINGS: &[u8] = b"reading 1";
+
+/// The most commands in a request for their readings.
+pub(super) const MAX_COMMANDS: usize = 1024;
+
+/// A request of one node to another.
+pub(super) enum PeerRequest {
+    /// The sender's card. The answer is that of the receiver.
+    Card(Box<Card>),
+    /// Asks for the digest of the state at an entry. The answer is an [`Outcome`].
+    Digest { index: LogIndex, version: u32 },
+    /// The same request of `d84831b1`, whose digests are not comparable with these.
+    EarlierDigest,
+    /// A part of the snapshot that repairs the receiver. The answer is an [`Outcome`].
+    SnapshotPart {
+        transfer: Transfer,
+        number: u64,
+        part: Part,
+    },
+    /// Commands, each with the sender's reading of it. The answer has the receiver's reading of both.
+    Readings(Vec<(Bytes, Bytes)>),
+}
+
+/// The digest or the number of parts that have arrived, or else the reason why not, and the seconds
+/// after the first request in which another one may succeed.
+type Outcome = Result<u64, (String, u64)>;
+
+impl PeerRequest {
+    pub(super) fn into_bytes(self) -> Bytes {
+        let (word, fields) = match self {
+            Self::Card(card) => return stamped(*card),
+            Self::Digest { index, version } => (DIGEST, (index, version).to_bytes()),
+            Self::EarlierDigest => (EARLIER_DIGEST, Bytes::new()),
+            Self::SnapshotPart {
+                transfer,
+                number,
+                part,
+            } => (SNAPSHOT_PART, (transfer, (number, part)).to_bytes()),
+            Self::Readings(commands) => (READINGS, commands.to_bytes()),
+        };
+        [word, &fields].concat().into()
+    }
+
+    /// Reads a request, which must be that of the node that the transport has checked.
+    fn decode(from: NodeId, bytes: Bytes) -> Option<Self> {
+        let after = |word: &[u8]| bytes.starts_with(word).then(|| bytes.slice(word.len()..));
+        if let Some(fields) = after(DIGEST) {
+            let (index, version) = Decode::decode_all(fields).ok()?;
+            Some(Self::Digest { index, version })
+        } else if after(EARLIER_DIGEST).is_some() {
+            Some(Self::EarlierDigest)
+        } else if let Some(fields) = after(SNAPSHOT_PART) {
+            let (transfer, (number, part)) = <(Transfer, _)>::decode_all(fields).ok()?;
+            (transfer.from == from).then_some(Self::SnapshotPart {
+                transfer,
+                number,
+                part,
+            })
+        } else if let Some(mut fields) = after(READINGS) {
+            let count = u32::decode(&mut fields).ok()?;
+            let pairs = (0..count)
+                .take(MAX_COMMANDS)
+                .map(|_| Decode::decode(&mut fields).ok());
+            pairs.collect::<Option<_>>().map(Self::Readings)
+        } else {
+            card_of(from, bytes).map(|card| Self::Card(Box::new(card)))
+        }
+    }
+}
+
+/// The parts of a server that answer its peers. They exist before its log has started.
+pub(super) struct Responder {
+    pub(super) engine: Arc<Shared>,
+    pub(super) rules: Rules,
+    pub(super) life: Arc<Mutex<Life>>,
+    pub(super) runtime: Runtime,
+}
+
+impl Responder {
+    /// Answers a request. Returns `None` if it is unreadable, which closes the connection.
+    pub(super) fn answer(&self, from: NodeId, request: Bytes) -> Option<Bytes> {
+        let own_version = self.rules.release.version;
+        let outcome = match PeerRequest::decode(from, request)? {
+            PeerRequest::Card(card) => {
+                return Some(stamped(lock(&self.life).answer(&card, self.runtime.now())));
+            }
+            PeerRequest::Readings(commands) => {
+                let read = |command| self.rules.reading(command);
+                let readings = commands
+                    .iter()
+                    .map(|(command, theirs)| (read(command), read(theirs)));
+                return Some(Vec::from_iter(readings).to_bytes());
+            }
+            PeerRequest::Digest { version, .. } if version != own_version => Err((
+                format!("it has version {own_version} of the application"),
+                0,
+            )),
+            PeerRequest::Digest { index, .. } => digest(&self.engine.lock().comparisons, index),
+            PeerRequest::EarlierDigest => Err(("it has a later release of synod".into(), 0)),
+            PeerRequest::SnapshotPart {
+                transfer,
+                number,
+                part,
+            } => accept(&self.engine.lock().comparisons, &transfer, number, part),
+        };
+        Some((outcome.clone().ok(), outcome.err().unwrap_or_default()).to_bytes())
+    }
+}
+
+/// Seals a card with the present time.
+fn stamped(mut card: Card) -> Bytes {
+    card.unix_ms = unix_ms(SystemTime::now());
+    card.seal()
+}
+
+/// Reads a card, which must be that of `from`.
+pub(super) fn card_of(from: NodeId, sealed: Bytes) -> Option<Card> {
+    Card::open(sealed).filter(|card| card.own.node == from)
+}
+
+fn digest(own: &Comparisons, index: LogIndex) -> Outcome {
+    // Until a snapshot has the repaired state, a restart would bring the faulty one back.
+    if own.intake.strong_count() > 0 {
+        Err(("it is being repaired".into(), 0))
+    } else if own.taken == index {
+        let digest = own.digest.clone();
+        let digest = digest.ok_or_else(|| ("its digest takes too long".into(), 3600))?;
+        digest.map_err(|why| (why, 0))
+    } else if own.asked >= index {
+        Err((BUSY.into(), 0))
+    } else {
+        // A node that starts or stops cannot wait for a digest that never comes.
+        let seconds = if own.is_witness { 0 } else { 3 };
+        Err(("it is far behind, or a witness".into(), seconds))
+    }
+}
+
+fn accept(own: &Comparisons, transfer: &Transfer, number: u64, part: Part) -> Outcome {
+    let over = || ("the receiver has given up".into(), 0);
+    let intake = own.intake.upgrade().ok_or_else(over)?;
+    let mut intake = lock(&intake);
+    if intake.transfer != *transfer || number > intake.received {
+        return Err(over());
+    }
+    if number == intake.received {
+        intake.queue.try_send(part).map_err(|error| match error {
+            TrySendError::Full(_) => ("the receiver hangs".into(), CHUNK_TIMEOUT.as_secs()),
+            TrySendError::Disconnected(_) => over(),
+        })?;
+        intake.received += 1;
+    }
+    Ok(intake.received)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn responder(version: u32) -> Responder {
+        let runtime = Runtime::current().unwrap();
+        let mut rules = Rules::default();
+        rules.release.version = version;
+        let builder = crate::Server::builder("test", 1)
+            .peers("1=localhost:1")
+            .data("unused");
+        let setup = crate::server::settings_check::check(&builder.settings, rules.release.clone());
+        let life = Life::new(setup.unwrap(), Default::default(), 0, runtime.now());
+        let life = Arc::new(Mutex::new(life.unwrap()));
+        Responder {
+            engine: Arc::default(),
+            rules,
+            life,
+            runtime,
+        }
+    }
+
+    #[tokio::test]
+    async fn requests_and_replies_keep_their_bytes() {
+        let responder = responder(2);
+        let engine = &responder.engine;
+        engine.lock().comparisons.taken = LogIndex(5);
+        engine.lock().comparisons.digest = Some(Ok(7));
+        let donor = NodeId(u64::from_le_bytes([1; 8]));
+        let ask = |request: &[u8]| responder.answer(donor, Bytes::copy_from_slice(request));
+        let digest = b"digest 2\x05\0\0\0\0\0\0\0\x02\0\0\0";
+        let reply = [&b"\x01\x07"[..], &[0; 19]].concat();
+        assert_eq!(ask(digest), Some(reply.into()));
+        let earlier = ask(&[b"digest 1", &digest[8..]].concat()).unwrap();
+        assert!(earlier.starts_with(b"\0\x1f\0\0\0it has a later release"));
+        let part = [&b"repair 1"[..], &[1; 32], b"\x01\x01\0\0\0x"].concat();
+        let reply = [&b"\0\x19\0\0\0the receiver has given up"[..], &[0; 8]].concat();
+        assert_eq!(ask(&part), Some(reply.into()));
+        assert_eq!(responder.answer(NodeId(9), part.clone().into()), None);
+        let readings = b"reading 1\x01\0\0\0\x01\0\0\0a\x01\0\0\0b";
+        for request in [&digest[..], &part, readings] {
+            let decoded = PeerRequest::decode(donor, Bytes::copy_from_slice(request));
+            assert_eq!(decoded.unwrap().into_bytes(), request);
+        }
+        for request in [&digest[..], &part, readings] {
+            assert!((0..request.len()).all(|end| ask(&request[..end]).is_none()));
+        }
+    }
+}

@@ -1,0 +1,97 @@
+//! The first phase of a start: the settings are checked, and nothing is created.
+
+use synod_core::{LogStorage, NodeId};
+use synod_node::ApplyOn;
+use synod_node::stream::StreamConfigBuilder;
+use synod_node::wal::Wal;
+
+use crate::endpoint::Rules;
+use crate::engine::App;
+use crate::error::StartError;
+use crate::membership::{Peers, Setup};
+use crate::runtime::Runtime;
+use crate::server::builder::{Adjustments, ServerBuilder, Settings, adjusted};
+use crate::server::protocol::Builders;
+use crate::server::settings_check;
+use crate::verification::Divergence;
+
+/// A server whose settings are valid, as far as that is known without its directory.
+pub(super) struct Checked {
+    pub(super) runtime: Runtime,
+    pub(super) settings: Settings,
+    pub(super) rules: Rules,
+    pub(super) app: Box<dyn App>,
+    pub(super) setup: Setup,
+    pub(super) builders: PendingBuilders,
+    pub(super) adjust_transport: Adjustments<StreamConfigBuilder>,
+    pub(super) storage: Option<Box<dyn LogStorage>>,
+    pub(super) wrap_storage: Box<dyn FnOnce(Wal) -> Box<dyn LogStorage> + Send>,
+}
+
+/// The settings of the protocols. The application adjusts them once, and they need the node's id.
+pub(super) enum PendingBuilders {
+    Ready(Box<Builders>),
+    /// A named node learns its id from its directory.
+    AwaitId(Adjustments<Builders>),
+}
+
+impl Checked {
+    pub(super) fn new(
+        builder: ServerBuilder,
+        app: Box<dyn App>,
+        rules: Rules,
+    ) -> Result<Self, StartError> {
+        let runtime = Runtime::current()?;
+        let mut settings = builder.settings;
+        let mut release = rules.release.clone();
+        if rules.awaits_all_members {
+            release.version = 1;
+        }
+        let setup = settings_check::check(&settings, release)?;
+
+        let mut builders = PendingBuilders::AwaitId(builder.adjust_protocols);
+        if let Peers::Numbered(_, peers) = &setup.peers {
+            let voters = Vec::from_iter(peers.keys().copied().filter(|_| !settings.join));
+            let ready = builders.for_node(settings.id, &voters);
+            ready.clone().build(settings.protocol)?;
+            builders = PendingBuilders::Ready(Box::new(ready));
+        }
+
+        fit_engine(&mut settings, &*app);
+        Ok(Self {
+            runtime,
+            settings,
+            rules,
+            app,
+            setup,
+            builders,
+            adjust_transport: builder.adjust_transport,
+            storage: builder.storage,
+            wrap_storage: builder.wrap_storage,
+        })
+    }
+}
+
+impl PendingBuilders {
+    /// Returns the settings. They get this id and these first voters, unless they are ready.
+    pub(super) fn for_node(self, id: NodeId, voters: &[NodeId]) -> Builders {
+        match self {
+            Self::Ready(builders) => *builders,
+            Self::AwaitId(adjustments) => adjusted(Builders::new(id, voters), adjustments),
+        }
+    }
+}
+
+/// Derives the settings of the engine that depend on the application and on other settings.
+fn fit_engine(settings: &mut Settings, app: &dyn App) {
+    settings
+        .engine
+        .verify_every
+        .take_if(|_| !app.is_comparable());
+    let threaded = settings.node.clone().apply_on(ApplyOn::Thread);
+    if settings.engine.divergence == Divergence::Repair {
+        // The engine blocks during a repair, and the driver must not.
+        settings.node = threaded.clone();
+    }
+    settings.engine.may_block = settings.node.clone().build().ok() == threaded.build().ok();
+}

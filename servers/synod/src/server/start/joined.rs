@@ -1,0 +1,108 @@
+//! The fourth phase of a start: the node has founded or joined its cluster, or continues in it.
+//! Its log has started, and the port for clients is open.
+
+use std::net::SocketAddr;
+
+use futures::future::{join, lazy};
+use synod_core::replicated_log::LogConfig;
+use synod_core::{Clock as _, NodeId};
+use synod_node::stream::Network;
+
+use super::linked::{Linked, Log, Peers, start_log};
+use super::opened::Parts;
+use super::ports::listen_for_clients;
+use crate::endpoint::Reachability;
+use crate::error::StartError;
+use crate::membership::{Contacts, Input, Stop};
+use crate::runtime::lock;
+use crate::server::builder::Settings;
+use crate::server::in_use::InUse;
+use crate::server::protocol::Builders;
+
+/// A member of a cluster that answers no client yet.
+pub(super) struct Joined<L: Log> {
+    pub(super) parts: Parts,
+    pub(super) peers: Peers<L>,
+    pub(super) node: synod_node::Config,
+    pub(super) log: L,
+    pub(super) clients: Option<Box<dyn Network>>,
+    pub(super) client_address: Option<SocketAddr>,
+}
+
+impl<L: Log> Joined<L> {
+    /// Waits for the peers, if this node is empty or has moved.
+    pub(super) async fn new<P: LogConfig<Log = L>>(
+        linked: Linked<P>,
+        in_use: &InUse,
+    ) -> Result<Self, StartError> {
+        let Linked {
+            parts,
+            mut peers,
+            connections,
+            ..
+        } = linked;
+        let (runtime, settings) = (&parts.runtime, &parts.settings);
+
+        // In this order, so that a restarted node knows its peers before it accepts their links.
+        let accept = lazy(|_| in_use.spawn(runtime, connections));
+        let (voters, ()) = join(peers.driver.run(None), accept).await;
+        let voters = voters.map_err(|why| start_error(why, settings, &peers.reachability))?;
+
+        let log = match linked.log {
+            Some(log) => log,
+            None => {
+                let builders = with_first_voters(linked.builders, &voters, settings);
+                start_log((linked.select)(builders)?, &parts)?
+            }
+        };
+        lock(&peers.life).handle(Input::Log(Box::new(log.status()), None), runtime.now());
+        let (markers, path) = (linked.markers, settings.data.clone());
+        runtime.unblock(move || markers.record(&path)).await?;
+
+        let (port, client_address) = listen_for_clients(runtime, settings).await?.unzip();
+        let clients = port.or_else(|| Some(Box::new(settings.client_network.clone()?)));
+        announce_clients(&mut lock(&peers.life).contacts, settings, client_address);
+        Ok(Self {
+            parts,
+            peers,
+            node: linked.node,
+            log,
+            clients,
+            client_address,
+        })
+    }
+}
+
+/// Gives the log of an empty node the voters that it has learned from its peers.
+fn with_first_voters(builders: Builders, voters: &[NodeId], settings: &Settings) -> Builders {
+    if settings.name.is_none() && (settings.join || !voters.is_empty()) {
+        // These voters are the list, which the builders have, unless the application has adjusted them.
+        builders
+    } else {
+        builders.voters(voters)
+    }
+}
+
+fn start_error(why: Stop, settings: &Settings, peers: &Reachability) -> StartError {
+    match why {
+        Stop::NoFounder(..) => StartError::Unreachable(format!("{why}: {}", peers.hint())),
+        Stop::Protocol(_) => StartError::setting("protocol", why),
+        Stop::Duplicate(_) | Stop::Outdated | Stop::Unwritable(_) => {
+            StartError::directory(&settings.data, why)
+        }
+    }
+}
+
+fn announce_clients(contacts: &mut Contacts, settings: &Settings, bound: Option<SocketAddr>) {
+    let own = &contacts.own().own;
+    let setting = settings.clients.as_ref().unwrap_or(&own.address);
+    let port = match settings.client_network {
+        Some(_) => setting
+            .rsplit(':')
+            .next()
+            .and_then(|it| it.trim().parse().ok()),
+        None => bound.map(|bound| bound.port()),
+    };
+    let address = port.and_then(|port| own.address_for_clients(setting, port));
+    contacts.announce(|own| own.client_address = address);
+}

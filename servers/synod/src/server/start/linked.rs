@@ -1,0 +1,174 @@
+//! The third phase of a start: the port for peers is open.
+
+use std::sync::{Arc, Mutex};
+
+use synod_core::replicated_log::LogConfig;
+use synod_core::{Clock as _, Decode, Encode, Machine, ReplicatedLog};
+use synod_node::stream::{
+    Connections, PROTOCOL, StreamConfig, StreamConfigBuilder, StreamTransport,
+};
+
+use super::opened::{Opened, Parts};
+use super::ports::{Protection, listen, listen_for_clients};
+use crate::endpoint::Reachability;
+use crate::error::StartError;
+use crate::membership::{Input, Life};
+use crate::server::directory::Markers;
+use crate::server::event::Event;
+use crate::server::in_use::InUse;
+use crate::server::lifecycle_driver::{self, Driver};
+use crate::server::links::Links;
+use crate::server::peer_request::Responder;
+use crate::server::protocol::Builders;
+
+/// The first version of the transport whose nodes obey the version of the cluster.
+const PROTOCOL_WITH_UPGRADES: u16 = 3;
+
+/// A log that a server can run.
+pub(super) trait Log:
+    ReplicatedLog<Detail: Send + Sync, Message: Encode + Decode + Send> + Send + 'static
+{
+}
+
+impl<L> Log for L where
+    L: ReplicatedLog<Detail: Send + Sync, Message: Encode + Decode + Send> + Send + 'static
+{
+}
+
+/// The function that selects the settings of the protocol `P`, and checks them.
+pub(super) type Select<P> = fn(Builders) -> Result<P, StartError>;
+
+/// A server that listens for peers. It accepts none until `connections` runs.
+pub(super) struct Linked<P: LogConfig<Log: Log>> {
+    pub(super) parts: Parts,
+    pub(super) peers: Peers<P::Log>,
+    pub(super) connections: Connections,
+    pub(super) node: synod_node::Config,
+    /// The log of a node with data. An empty node first learns its voters from its peers.
+    pub(super) log: Option<P::Log>,
+    pub(super) builders: Builders,
+    pub(super) select: Select<P>,
+    pub(super) markers: Markers,
+}
+
+/// The port for peers, and what this node knows of them.
+pub(super) struct Peers<L: Machine> {
+    pub(super) transport: StreamTransport<L::Message>,
+    pub(super) links: Arc<dyn Links>,
+    pub(super) reachability: Arc<Reachability>,
+    pub(super) life: Arc<Mutex<Life>>,
+    pub(super) driver: Driver,
+    pub(super) protection: Protection,
+}
+
+impl<P: LogConfig<Log: Log>> Linked<P> {
+    pub(super) async fn new(
+        opened: Opened,
+        select: Select<P>,
+        in_use: &InUse,
+    ) -> Result<Self, StartError> {
+        let Opened {
+            parts,
+            mut life,
+            builders,
+            ..
+        } = opened;
+        let (runtime, settings) = (&parts.runtime, &parts.settings);
+
+        // No peer is contacted before all settings have proved usable.
+        select(builders.clone())?;
+        let log = parts.restored.state.is_some().then(|| {
+            let start = |builders| start_log(select(builders)?, &parts);
+            // The list may have other nodes than the voters by now.
+            start(builders.clone())
+                .or_else(|error| start(builders.clone().voters(&[])).or(Err(error)))
+        });
+        let log = log.transpose()?;
+        let node = settings.node.clone().build();
+        let node = node.map_err(|error| StartError::setting("node", error))?;
+        let protection = Protection::new(settings)?;
+        // A trial, so that an occupied port fails the start now. The next phase opens it for good.
+        drop(listen_for_clients(runtime, settings).await?);
+
+        let own_address = life.contacts.own().own.address.clone();
+        let known = life.contacts.peers();
+        let reachability = Arc::new(Reachability::new(&known));
+        for peer in known.into_keys() {
+            reachability.failed(peer, "no answer yet");
+        }
+        if let Some(log) = &log {
+            // Before any peer asks, or a further node could take this one for a founder that waits.
+            life.handle(Input::Log(Box::new(log.status()), None), runtime.now());
+        }
+        let life = Arc::new(Mutex::new(life));
+
+        let config = transport_config(opened.transport, &parts, &life, &reachability)?;
+        let address = settings.listen.as_ref().unwrap_or(&own_address);
+        let network = match &settings.peer_network {
+            Some(network) => Box::new(Arc::clone(network)),
+            None => listen(runtime, settings, address).await?.0,
+        };
+        let (clock, security) = (Arc::new(runtime.clone()), Arc::clone(&protection.peers));
+        let (transport, connections) = StreamTransport::new(config, clock, network, security);
+        let links: Arc<dyn Links> = Arc::new((transport.clone(), Arc::clone(&reachability)));
+        let driver = Driver::new(&life, &links, runtime, settings, in_use);
+        Ok(Self {
+            parts,
+            peers: Peers {
+                transport,
+                links,
+                reachability,
+                life,
+                driver,
+                protection,
+            },
+            connections,
+            node,
+            log,
+            builders,
+            select,
+            markers: opened.markers,
+        })
+    }
+}
+
+/// Starts the log from the content of the storage.
+pub(super) fn start_log<P: LogConfig>(config: P, parts: &Parts) -> Result<P::Log, StartError> {
+    let log = config.start(parts.restored.clone(), parts.runtime.now());
+    log.map_err(|error| StartError::directory(&parts.settings.data, error))
+}
+
+/// Connects the transport to the parts that answer peers and that observe their links.
+fn transport_config(
+    builder: StreamConfigBuilder,
+    parts: &Parts,
+    life: &Arc<Mutex<Life>>,
+    reachability: &Arc<Reachability>,
+) -> Result<StreamConfig, StartError> {
+    let responder = Responder {
+        engine: Arc::clone(&parts.engine.shared),
+        rules: parts.rules.clone(),
+        life: Arc::clone(life),
+        runtime: parts.runtime.clone(),
+    };
+    let builder = builder.on_inquiry(move |from, request| responder.answer(from, request));
+
+    // A node of `4cfb0ae` ignores upgrades and would diverge, so it must neither follow nor lead.
+    let engine = Arc::clone(&parts.engine.shared);
+    let builder = builder.oldest_protocol(move || match engine.version() {
+        0 => PROTOCOL,
+        _ => PROTOCOL_WITH_UPGRADES,
+    });
+
+    let note_refusal = lifecycle_driver::note_refusal(Arc::clone(life), parts.runtime.clone());
+    let reachability = Arc::clone(reachability);
+    let observer = parts.settings.observer();
+    let builder = builder.on_event(move |event| {
+        note_refusal(event);
+        reachability.note(event);
+        observer(&Event::Transport(event.clone()));
+    });
+    builder
+        .build()
+        .map_err(|error| StartError::setting("transport", error))
+}

@@ -1,0 +1,198 @@
+//! The second phase of a start: the directory, the storage and the database are open. No later
+//! phase knows whether the storage is the write-ahead log or that of the application.
+
+use std::time::SystemTime;
+
+use synod_core::replicated_log::Restored;
+use synod_core::{Clock as _, LogStorage, NodeId, StateMachine as _};
+use synod_node::stream::{StreamConfig, StreamConfigBuilder};
+use synod_node::wal::Wal;
+
+use super::checked::{Checked, PendingBuilders};
+use crate::address_book::AddressBook;
+use crate::api::unix_ms;
+use crate::endpoint::Rules;
+use crate::engine::Engine;
+use crate::error::StartError;
+use crate::failure::{EMPTY_STORAGE, LOG_ENDS};
+use crate::files::DataDirectory;
+use crate::membership::{Life, Volume};
+use crate::recovery_order::Step;
+use crate::runtime::{Runtime, fresh_seed};
+use crate::server::builder::{Settings, adjusted};
+use crate::server::directory::{self, Markers};
+use crate::server::event::Event;
+use crate::server::protocol::{Builders, examine};
+use crate::server::recovery;
+
+/// A server that has read its data, and knows its id. It has no port yet.
+pub(super) struct Opened {
+    pub(super) parts: Parts,
+    pub(super) life: Life,
+    pub(super) builders: Builders,
+    pub(super) transport: StreamConfigBuilder,
+    /// The files that tie the directory to its cluster, once the node has joined.
+    pub(super) markers: Markers,
+}
+
+/// The parts that each later phase passes on.
+pub(super) struct Parts {
+    pub(super) runtime: Runtime,
+    pub(super) settings: Settings,
+    pub(super) rules: Rules,
+    pub(super) storage: Box<dyn LogStorage>,
+    pub(super) restored: Restored,
+    pub(super) book: AddressBook,
+    pub(super) engine: Engine,
+}
+
+impl Opened {
+    pub(super) async fn new(checked: Checked) -> Result<Self, StartError> {
+        let Checked {
+            runtime,
+            mut settings,
+            mut builders,
+            app,
+            ..
+        } = checked;
+        let (cluster, options) = (settings.cluster.id, settings.engine.clone());
+        let engine = runtime.unblock(move || Engine::new(app, cluster, options));
+        let mut engine = engine
+            .await
+            .map_err(|why| StartError::setting("start_durable", why))?;
+
+        // A recovery replaces the log, so it comes before the log is opened.
+        let path = settings.data.clone();
+        if let Some(order) = runtime.unblock(move || Step::Rebuild.order(&path)).await {
+            let recover = move || recover(order.survivor, settings, builders, engine);
+            (settings, builders, engine) = runtime.unblock(recover).await?;
+        }
+
+        let has_own_storage = checked.storage.is_some();
+        let (storage, restored) =
+            open_log(&runtime, &settings, checked.storage, checked.wrap_storage).await?;
+        check_database(&engine, &restored, &settings)?;
+        let (book, volume) = read_directory(&runtime, &settings, &restored).await?;
+        let was_member = volume.card.as_ref().is_some_and(|card| card.key.is_some());
+        if has_own_storage && was_member && restored.state.is_none() {
+            return Err(StartError::directory(&settings.data, EMPTY_STORAGE));
+        }
+
+        let life = Life::new(checked.setup, volume, fresh_seed(), runtime.now());
+        let mut life = life.map_err(|why| StartError::directory(&settings.data, why))?;
+        settings.id = life.id();
+        // Read once, so that a later jump of the clock cannot move the time of a cluster with one voter.
+        life.contacts
+            .read_clock(settings.id, unix_ms(SystemTime::now()), runtime.now());
+
+        let path = settings.data.clone();
+        let engine = runtime.unblock(move || keep_origin(engine, &path)).await?;
+        let transport = StreamConfig::builder(settings.id, settings.cluster.id);
+        Ok(Self {
+            life,
+            builders: builders.for_node(settings.id, &[]),
+            transport: adjusted(transport, checked.adjust_transport),
+            markers: Markers::new(&settings.cluster, has_own_storage),
+            parts: Parts {
+                runtime,
+                settings,
+                rules: checked.rules,
+                storage,
+                restored,
+                book,
+                engine,
+            },
+        })
+    }
+}
+
+/// Carries out an operator's order to recover the cluster from this node. This blocks.
+fn recover(
+    survivor: NodeId,
+    mut settings: Settings,
+    builders: PendingBuilders,
+    engine: Engine,
+) -> Result<(Settings, PendingBuilders, Engine), StartError> {
+    if settings.name.is_none() {
+        let why = "it has an order to recover a cluster of named nodes; start it with its name";
+        return Err(StartError::directory(&settings.data, why));
+    }
+    settings.id = survivor;
+    let builders = builders.for_node(survivor, &[survivor]);
+    let config = builders.clone().build(settings.protocol)?;
+    let engine = keep_origin(engine, &settings.data)?;
+    let engine = recovery::rebuild(&settings, &config, engine)?;
+    Ok((settings, PendingBuilders::Ready(Box::new(builders)), engine))
+}
+
+/// Opens the log, and reads it.
+async fn open_log(
+    runtime: &Runtime,
+    settings: &Settings,
+    own: Option<Box<dyn LogStorage>>,
+    wrap: impl FnOnce(Wal) -> Box<dyn LogStorage>,
+) -> Result<(Box<dyn LogStorage>, Restored), StartError> {
+    let may_be_new = settings.found || settings.join || settings.name.is_some();
+    let (path, cluster, wal) = (
+        settings.data.clone(),
+        settings.cluster.clone(),
+        settings.wal.clone(),
+    );
+    let storage = if let Some(storage) = own {
+        let prepare = move || directory::prepare(&path, &cluster);
+        runtime.unblock(prepare).await?;
+        storage
+    } else {
+        let (wal, report) = runtime
+            .unblock(move || directory::open(&path, &cluster, may_be_new, wal))
+            .await?;
+        if let Some(repair) = report.repaired {
+            settings.report(&Event::Warning(repair.to_string()));
+        }
+        wrap(wal)
+    };
+
+    let restored = storage
+        .restore()
+        .await
+        .map_err(|error| StartError::directory(&settings.data, error))?;
+    if restored.state.is_none() && !may_be_new {
+        return Err(StartError::NoData(settings.data.to_path_buf()));
+    }
+    Ok((storage, restored))
+}
+
+/// Refuses a database that is ahead of the log, before the node records anything or contacts a peer.
+fn check_database(engine: &Engine, log: &Restored, settings: &Settings) -> Result<(), StartError> {
+    let (applied, last) = (engine.applied().0, log.last().0);
+    if applied <= last {
+        return Ok(());
+    }
+    let why = format!(
+        "{LOG_ENDS} {last}, and the database has applied entry {applied}; \
+         correct the path of either, or delete the database, which the cluster then rebuilds"
+    );
+    Err(StartError::directory(&settings.data, why))
+}
+
+/// Reads the files beside the log.
+async fn read_directory(
+    runtime: &Runtime,
+    settings: &Settings,
+    restored: &Restored,
+) -> Result<(AddressBook, Volume), StartError> {
+    let path = settings.data.clone();
+    let log = examine(settings.protocol, restored)
+        .map_err(|why| StartError::directory(&path, why.to_string()))?;
+    runtime.unblock(move || directory::read(&path, log)).await
+}
+
+/// Copies a new database that may have data, before a snapshot can replace it. This blocks.
+fn keep_origin(engine: Engine, path: &DataDirectory) -> Result<Engine, StartError> {
+    let copy = engine.origin_copy();
+    if let Some((name, content)) = copy.map_err(|why| StartError::setting("start_durable", why))? {
+        path.replace_from(&name, content)
+            .map_err(|why| StartError::directory(path, why))?;
+    }
+    Ok(engine)
+}

@@ -1,0 +1,99 @@
+//! The two ports of a server, and their security.
+
+use std::io::ErrorKind;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::OptionFuture;
+use synod_core::Clock as _;
+use synod_node::stream::{InsecurePlaintext, Network, Security};
+
+use crate::error::StartError;
+use crate::rights::{Access, NodesOnly, UNRESTRICTED};
+use crate::runtime::Runtime;
+use crate::server::builder::Settings;
+use crate::server::event::Event;
+
+/// The security layers of both ports.
+pub(super) struct Protection {
+    pub(super) peers: Arc<dyn Security>,
+    pub(super) clients: Access,
+    #[cfg(feature = "tls")]
+    pub(super) tls: Option<synod_node::tls::Tls>,
+}
+
+impl Protection {
+    pub(super) fn new(settings: &Settings) -> Result<Self, StartError> {
+        let security = settings.security.clone();
+        #[cfg(feature = "tls")]
+        let tls = settings
+            .tls
+            .as_ref()
+            .map(|files| files.open(&settings.cluster, settings.id))
+            .transpose()?;
+        #[cfg(feature = "tls")]
+        let security = tls.clone().map(for_both).or(security);
+        let [mut peers, clients] = security.unwrap_or_else(|| for_both(InsecurePlaintext));
+        let clients = Access::new(settings.rights.as_deref(), clients)?;
+        // With a security layer of the application and no rights, a node may have the id 0.
+        if settings.security.is_none() || settings.rights.is_some() {
+            peers = Arc::new(NodesOnly(peers));
+        }
+        let has_clients = settings.clients.is_some() || settings.client_network.is_some();
+        if has_clients && settings.rights.is_none() {
+            settings.report(&Event::Warning(UNRESTRICTED.into()));
+        }
+        Ok(Self {
+            peers,
+            clients,
+            #[cfg(feature = "tls")]
+            tls,
+        })
+    }
+}
+
+fn for_both(security: impl Security + 'static) -> [Arc<dyn Security>; 2] {
+    let security: Arc<dyn Security> = Arc::new(security);
+    [Arc::clone(&security), security]
+}
+
+/// Listens at an address. A named node waits for its own host name, which may appear in the DNS after its start.
+pub(super) async fn listen(
+    runtime: &Runtime,
+    settings: &Settings,
+    address: &str,
+) -> Result<(Box<dyn Network>, SocketAddr), StartError> {
+    let may_change = settings.name.is_some() && address.parse::<SocketAddr>().is_err();
+    let (began, mut is_reported) = (runtime.now(), false);
+    loop {
+        match runtime.listen(address).await {
+            Err(StartError::Listen { error, .. })
+                if may_change
+                    && !matches!(error.kind(), ErrorKind::AddrInUse | ErrorKind::InvalidInput)
+                    && runtime.now().since(began) < settings.founder_timeout =>
+            {
+                if !std::mem::replace(&mut is_reported, true) {
+                    settings.report(&Event::Notice(format!(
+                        "waits until it can listen at {address}: {error}"
+                    )));
+                }
+                runtime.sleep(Duration::from_millis(500)).await;
+            }
+            outcome => return outcome,
+        }
+    }
+}
+
+/// Listens for clients. A node that waits for its cluster keeps this port closed, so that clients do not wait for it.
+pub(super) async fn listen_for_clients(
+    runtime: &Runtime,
+    settings: &Settings,
+) -> Result<Option<(Box<dyn Network>, SocketAddr)>, StartError> {
+    let listening = settings
+        .clients
+        .as_deref()
+        .filter(|_| settings.client_network.is_none())
+        .map(|address| listen(runtime, settings, address));
+    OptionFuture::from(listening).await.transpose()
+}
