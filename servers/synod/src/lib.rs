@@ -24,7 +24,8 @@
 // - `client` has sessions over a route. Its `directory` derives the cluster and the routes from the
 //   last answer of each address; only given addresses can move it to another key.
 // - `admin` repeats changes, transfers and backups at each new leader.
-// - `server` has the builder, the start, the driver of that machine, the recovery and the tasks.
+// - `server` has the builder, the phases of the start, the driver of that machine, the requests
+//   between peers, the recovery and the tasks.
 // - `test`, `limit`, `store` and `lock` are built on the server.
 
 #[cfg(not(any(feature = "tokio", feature = "smol")))]

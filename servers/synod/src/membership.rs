@@ -1,22 +1,22 @@
-//! The life of a node: founding, joining, replacement, removal, addresses and recovery.
+//! The lifecycle of a node: founding, joining, replacement, removal, addresses and recovery.
 //!
-//! [`Life`] decides all of these, without I/O, clock or random source. The other modules are its
+//! [`Lifecycle`] decides all of these, without I/O, clock or random source. The other modules are its
 //! parts, and `docs/internals/membership.md` has its rules.
 
-mod card;
+mod announcement;
 mod contacts;
 mod founding;
 mod gossip;
 mod identity;
 mod interface;
-mod life;
+mod lifecycle;
 mod reports;
 mod succession;
 
-pub(crate) use card::{Card, Contact, Release, View};
+pub(crate) use announcement::{Announcement, Contact, Release, View};
 pub(crate) use contacts::Contacts;
 pub(crate) use identity::{Peers, Setup, Volume};
 #[cfg(test)]
 pub(crate) use interface::Bug;
 pub(crate) use interface::{Input, Output, Reply, Report, Step, Stop};
-pub(crate) use life::Life;
+pub(crate) use lifecycle::Lifecycle;

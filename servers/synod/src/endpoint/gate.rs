@@ -18,7 +18,7 @@ use crate::api::Api;
 use crate::encoding::{decode, failure, may_have_nested_option, reading, variant, variants};
 use crate::engine::{Control, Shared};
 use crate::failure::{UPGRADE_MEMBER, UPGRADE_MEMBERS, as_text};
-use crate::membership::{Life, Release, View};
+use crate::membership::{Lifecycle, Release, View};
 use crate::runtime::{Runtime, lock};
 use crate::wire::{ATTEMPT, SLOW_SYNCS};
 
@@ -49,7 +49,7 @@ pub(crate) struct Rules {
 pub(crate) struct Gate {
     pub(crate) rules: Rules,
     pub(crate) engine: Arc<Shared>,
-    pub(crate) life: Arc<Mutex<Life>>,
+    pub(crate) lifecycle: Arc<Mutex<Lifecycle>>,
     pub(crate) node: Handle,
     pub(crate) runtime: Runtime,
     /// Whether the time of this node includes the time in which it was down.
@@ -109,7 +109,7 @@ impl Gate {
             return Some(ClientAnswer::NotLeader);
         }
         let is_current = since <= self.engine.version() && self.upgrade().is_none();
-        let is_uniform = lock(&self.life).contacts.other_builds().is_empty();
+        let is_uniform = lock(&self.lifecycle).contacts.other_builds().is_empty();
         if is_current && is_uniform {
             return None;
         }
@@ -138,7 +138,7 @@ impl Gate {
 
     /// During a rollout, an unreadable command gets the same kind of error from all servers.
     fn with_advice(&self, why: String, command: &[u8]) -> String {
-        let builds = lock(&self.life).contacts.other_builds();
+        let builds = lock(&self.lifecycle).contacts.other_builds();
         if builds.values().any(Option::is_some) && self.rules.reading(command) == failure(&why) {
             return format!("{why}; if this server has the earlier release, {UPGRADE_MEMBER}");
         }
@@ -172,19 +172,22 @@ impl Gate {
             ));
         }
         if since > cluster {
-            let earlier = lock(&self.life).contacts.earlier_than(since).join(", ");
+            let earlier = lock(&self.lifecycle)
+                .contacts
+                .earlier_than(since)
+                .join(", ");
             return Some(format!(
                 "the command needs version {since} of the application, and the cluster has version {cluster}; \
                  {UPGRADE_MEMBERS}: {earlier}"
             ));
         }
-        let contacts = &lock(&self.life).contacts;
-        if let Some(member) = contacts.without_card(|| may_have_nested_option(command)) {
+        let contacts = &lock(&self.lifecycle).contacts;
+        if let Some(member) = contacts.without_announcement(|| may_have_nested_option(command)) {
             return Some(format!(
                 "{member} has a release of synod that cannot decode `Some(None)` or `Some(())`; {UPGRADE_MEMBER}"
             ));
         }
-        // The card also speaks for a member that cannot be asked: it is down, or runs `d84831b1`.
+        // The announcement also speaks for a member that cannot be asked: it is down, or runs `d84831b1`.
         let name = variant(command).filter(|_| !self.rules.release.variants().is_empty())?;
         let member = contacts.without_command(name)?;
         Some(format!(
@@ -200,7 +203,7 @@ impl Gate {
         if cluster >= self.rules.release.version || is_early {
             return None;
         }
-        let (common, first) = lock(&self.life).contacts.versions();
+        let (common, first) = lock(&self.lifecycle).contacts.versions();
         let next = if self.engine.has_begun() {
             common
         } else {
@@ -251,7 +254,10 @@ impl Gate {
 
     /// Passes the time of a majority to the node.
     pub(crate) fn confirm_time(&self) {
-        if let Some(time) = lock(&self.life).contacts.agreed_time(self.runtime.now()) {
+        if let Some(time) = lock(&self.lifecycle)
+            .contacts
+            .agreed_time(self.runtime.now())
+        {
             self.node.confirm_time(time);
             self.has_time.store(true, Relaxed);
         }

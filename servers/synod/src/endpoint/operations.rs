@@ -12,7 +12,7 @@ use crate::address_book::{AddressBook, Entries};
 use crate::addresses::parse_item;
 use crate::cluster::Cluster;
 use crate::files::{DataDirectory, OWN_STORAGE};
-use crate::membership::Life;
+use crate::membership::Lifecycle;
 use crate::recovery_order::{Order, Step};
 use crate::runtime::{Runtime, lock};
 use crate::status::{NodeDetails, Roster};
@@ -28,7 +28,7 @@ type Outcome = Result<Response, Box<dyn std::error::Error + Send + Sync>>;
 pub(crate) struct Operations {
     pub(crate) cluster: Cluster,
     pub(crate) node: Handle,
-    pub(crate) life: Arc<Mutex<Life>>,
+    pub(crate) lifecycle: Arc<Mutex<Lifecycle>>,
     pub(crate) readiness: Readiness,
     pub(crate) runtime: Runtime,
     pub(crate) protocol: &'static str,
@@ -64,10 +64,10 @@ impl Operations {
                 if let Some(NodeId(peer)) = self.peers.duplicate() {
                     details.counters.push(("duplicate_peer".into(), peer));
                 }
-                let life = lock(&self.life);
+                let lifecycle = lock(&self.lifecycle);
                 details.counters.extend([
-                    ("abstains".into(), life.abstains.into()),
-                    ("voted_as_copy".into(), life.has_voted_as_copy.into()),
+                    ("abstains".into(), lifecycle.abstains.into()),
+                    ("voted_as_copy".into(), lifecycle.has_voted_as_copy.into()),
                 ]);
                 Ok(Response::Details(Box::new(details)))
             }
@@ -75,11 +75,11 @@ impl Operations {
                 // A malformed line in the file would prevent the next start.
                 let (id, address) = parse_item(&format!("{}={address}", id.0))?;
                 (self.set_peer)(id, address.clone()).map_err(|why| why.to_string())?;
-                lock(&self.life).contacts.give(id, address.clone());
+                lock(&self.lifecycle).contacts.give(id, address.clone());
                 self.store(move |all| drop(all.insert(id, address))).await
             }
             Operation::Forget(id) => {
-                lock(&self.life).contacts.withdraw(id);
+                lock(&self.lifecycle).contacts.withdraw(id);
                 self.store(move |all| drop(all.remove(&id))).await
             }
             Operation::AddLearner(id) => {
@@ -105,7 +105,7 @@ impl Operations {
             }
             Operation::Roster => {
                 let report = node.report().await?;
-                let contacts = &mut lock(&self.life).contacts;
+                let contacts = &mut lock(&self.lifecycle).contacts;
                 contacts.observe(&report.status, report.cluster);
                 contacts.observe_links(report.links);
                 Ok(Response::Roster(Box::new(Roster {
@@ -143,7 +143,7 @@ impl Operations {
         if self.node.read_index(ReadLevel::Stale).await.is_err() {
             return Err("a witness cannot be the survivor; start it as a replica first".into());
         }
-        let emptied = lock(&self.life).recovery(&status)?;
+        let emptied = lock(&self.lifecycle).recovery(&status)?;
         let (survivor, directory) = (status.node, self.directory.clone());
         let order = Order { survivor, emptied };
         self.runtime

@@ -9,7 +9,7 @@ use synod_node::{Handle, ReadError};
 use synod_time::{Backoff, timeout};
 
 use crate::engine::Shared;
-use crate::membership::Life;
+use crate::membership::Lifecycle;
 use crate::runtime::{Runtime, lock};
 use crate::wire::ATTEMPT;
 
@@ -23,7 +23,7 @@ const PATIENCE: Duration = Duration::from_secs(3600);
 pub(crate) struct Readiness {
     node: Handle,
     runtime: Runtime,
-    life: Arc<Mutex<Life>>,
+    lifecycle: Arc<Mutex<Lifecycle>>,
     pub(super) engine: Arc<Shared>,
     /// Whether a test has succeeded since the start.
     has_caught_up: AtomicBool,
@@ -52,13 +52,13 @@ impl Readiness {
     pub(crate) const fn new(
         node: Handle,
         runtime: Runtime,
-        life: Arc<Mutex<Life>>,
+        lifecycle: Arc<Mutex<Lifecycle>>,
         engine: Arc<Shared>,
     ) -> Self {
         Self {
             node,
             runtime,
-            life,
+            lifecycle,
             engine,
             has_caught_up: AtomicBool::new(false),
         }
@@ -75,7 +75,7 @@ impl Readiness {
 
     /// Refuses to answer from the state alone, if that is frozen or has never been complete.
     pub(crate) fn check_local_reads(&self) -> Result<(), Unready> {
-        if lock(&self.life).contacts.is_outside() {
+        if lock(&self.lifecycle).contacts.is_outside() {
             return Err(Unready::Outside);
         }
         if self.engine.is_isolated() {
@@ -90,7 +90,7 @@ impl Readiness {
     /// Returns `None` if the node has stopped.
     pub(crate) async fn catch_up(&self, why: &mut Unready) -> Option<()> {
         for attempt in (0..u32::MAX).cycle() {
-            if lock(&self.life).contacts.is_outside() {
+            if lock(&self.lifecycle).contacts.is_outside() {
                 *why = Unready::Outside;
             } else if let Some(index) = self.target().await.ok()? {
                 *why = Unready::Behind(index);
@@ -104,7 +104,8 @@ impl Readiness {
                     self.engine.end_replay(&self.runtime).await?;
                     self.has_caught_up.store(true, Relaxed);
                     // The cluster lacks a voter until then, so a rolling restart must not go on.
-                    if !lock(&self.life).contacts.awaits_succession() && !self.engine.is_isolated()
+                    if !lock(&self.lifecycle).contacts.awaits_succession()
+                        && !self.engine.is_isolated()
                     {
                         break;
                     }

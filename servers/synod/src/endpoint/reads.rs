@@ -121,6 +121,6 @@ pub(super) fn redirects(endpoint: &Endpoint, call: &Call) -> bool {
         return false;
     }
     // A request that has tried all nodes waits for its turn, or it could starve.
-    let nodes = lock(&endpoint.gate.life).contacts.roster().len();
+    let nodes = lock(&endpoint.gate.lifecycle).contacts.roster().len();
     nodes > 1 && !matches!(call, Call::Session(request) if request.attempt as usize > nodes)
 }

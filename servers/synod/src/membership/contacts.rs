@@ -10,11 +10,11 @@ use synod_core::{Instant, LogIndex, NodeId, Status};
 
 #[cfg(test)]
 use super::Bug;
-use super::{Card, Contact, Release, View};
+use super::{Announcement, Contact, Release, View};
 use crate::addresses::Names;
 use crate::status::RosterEntry;
 
-/// How long a node counts as running after its last card. It sends one every second while it has no link.
+/// How long a node counts as running after its last announcement. It sends one every second while it has no link.
 const RUNNING: Duration = Duration::from_secs(5);
 
 /// The most nodes that are recorded without being members.
@@ -23,8 +23,8 @@ const MAX_NEWCOMERS: usize = 256;
 /// The contacts of a node, and the members.
 #[derive(Default)]
 pub(crate) struct Contacts {
-    /// The card of this node, without the others.
-    card: Card,
+    /// The announcement of this node, without the others.
+    announcement: Announcement,
     others: BTreeMap<NodeId, Contact>,
     /// The addresses from a numbered list and from operators.
     pub(super) given: BTreeMap<NodeId, String>,
@@ -32,7 +32,7 @@ pub(crate) struct Contacts {
     pub(crate) listed: Names,
     /// The members in the log of this node, with its last entry when they appeared. They may be uncommitted or outdated.
     in_log: View,
-    /// The time of the last card of each running node.
+    /// The time of the last announcement of each running node.
     heard: BTreeMap<NodeId, Instant>,
     /// The running nodes that have not started their logs.
     pub(super) waiting: BTreeSet<NodeId>,
@@ -45,18 +45,18 @@ pub(crate) struct Contacts {
     pub(super) reached: BTreeMap<NodeId, String>,
     /// The peers that have answered there during their present links, and so cannot have moved.
     pub(super) pinned: BTreeSet<NodeId>,
-    /// The key of the cluster whose cards this node accepts while it has no key itself.
+    /// The key of the cluster whose announcements this node accepts while it has no key itself.
     trusted: Option<u64>,
     /// A reading of each member's clock, in ms since the Unix epoch, and its time on this node.
     clocks: BTreeMap<NodeId, (u64, Instant)>,
-    /// The releases in the cards that peers have sent since their links were last down. A contact may be from before a
+    /// The releases in the announcements that peers have sent since their links were last down. A contact may be from before a
     /// downgrade, and a node that lists itself as `0.0.0.0` has none.
     current: BTreeMap<NodeId, Release>,
     #[cfg(test)]
     pub(super) bug: Option<Bug>,
 }
 
-/// The way in which a card has arrived.
+/// The way in which an announcement has arrived.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Source {
     /// This node has dialled the sender.
@@ -65,9 +65,9 @@ pub(crate) enum Source {
     Call,
 }
 
-/// The relation of a card's sender to this node.
+/// The relation of an announcement's sender to this node.
 enum Relation {
-    /// It belongs to the same cluster, so all of its card counts.
+    /// It belongs to the same cluster, so all of its announcement counts.
     Kin,
     /// It is a named node that wants to belong to the cluster, so its own contact counts.
     Newcomer,
@@ -75,69 +75,83 @@ enum Relation {
 }
 
 impl Contacts {
-    /// Starts with the card of this node, whose `others` are the stored contacts.
-    pub(crate) fn new(mut card: Card, given: BTreeMap<NodeId, String>, listed: Names) -> Self {
-        let others = std::mem::take(&mut card.others).into_iter();
+    /// Starts with the announcement of this node, whose `others` are the stored contacts.
+    pub(crate) fn new(
+        mut announcement: Announcement,
+        given: BTreeMap<NodeId, String>,
+        listed: Names,
+    ) -> Self {
+        let others = std::mem::take(&mut announcement.others).into_iter();
         Self {
             others: others.map(|other| (other.node, other)).collect(),
-            card,
+            announcement,
             given,
             listed,
             ..Self::default()
         }
     }
 
-    /// Returns the card of this node.
-    pub(crate) fn card(&self) -> Card {
+    /// Returns the announcement of this node.
+    pub(crate) fn announcement(&self) -> Announcement {
         let others = self.members().into_iter();
-        Card {
+        Announcement {
             others: others.filter_map(|node| self.contact(node)).collect(),
-            ..self.card.clone()
+            ..self.announcement.clone()
         }
     }
 
-    /// Returns the card of this node without the others.
-    pub(crate) const fn own(&self) -> &Card {
-        &self.card
+    /// Returns the announcement of this node without the others.
+    pub(crate) const fn own(&self) -> &Announcement {
+        &self.announcement
     }
 
-    /// Learns from the card of another node. Returns whether the card counts.
-    pub(super) fn meet(&mut self, card: &Card, source: Source, now: Instant) -> bool {
-        let node = card.own.node;
-        if node == self.card.own.node || self.is_contested(&card.own) {
+    /// Learns from the announcement of another node. Returns whether the announcement counts.
+    pub(super) fn meet(
+        &mut self,
+        announcement: &Announcement,
+        source: Source,
+        now: Instant,
+    ) -> bool {
+        let node = announcement.own.node;
+        if node == self.announcement.own.node || self.is_contested(&announcement.own) {
             return false;
         }
 
         let is_peer = source == Source::Answer || self.given.contains_key(&node);
-        if card.has_data && (is_peer || card.view.has(self.card.own.node)) {
+        if announcement.has_data && (is_peer || announcement.view.has(self.announcement.own.node)) {
             self.with_data.insert(node);
         }
         let is_known = self.others.get(&node).is_some_and(|it| it.edition > 0);
-        let had_key = is_known && self.card.key.is_some() && self.card.view.voters.contains(&node);
-        // At a founding, a card with data may overtake an earlier one of the same process.
-        let may_be_late = self.linked.contains(&node) && !card.view.voters.is_empty();
-        if had_key && !card.has_data && !may_be_late && card.own.name.is_none() {
+        let had_key = is_known
+            && self.announcement.key.is_some()
+            && self.announcement.view.voters.contains(&node);
+        // At a founding, an announcement with data may overtake an earlier one of the same process.
+        let may_be_late = self.linked.contains(&node) && !announcement.view.voters.is_empty();
+        if had_key && !announcement.has_data && !may_be_late && announcement.own.name.is_none() {
             self.emptied.insert(node);
         }
 
-        match self.relation(card, source) {
+        match self.relation(announcement, source) {
             Relation::Kin => {
-                card.others.iter().for_each(|other| self.learn(other));
-                self.adopt(&card.view);
+                announcement
+                    .others
+                    .iter()
+                    .for_each(|other| self.learn(other));
+                self.adopt(&announcement.view);
             }
             Relation::Newcomer if self.others.len() < MAX_NEWCOMERS + self.members().len() => {}
             Relation::Newcomer | Relation::Stranger => return false,
         }
-        self.learn(&card.own);
+        self.learn(&announcement.own);
 
         let others = self.others.values();
-        for former in others.filter(|other| is_other_self(other, &card.own)) {
+        for former in others.filter(|other| is_other_self(other, &announcement.own)) {
             self.heard.remove(&former.node);
         }
         self.heard.insert(node, now);
-        self.read_clock(node, card.unix_ms, now);
-        self.current.insert(node, card.own.release.clone());
-        if card.is_waiting() {
+        self.read_clock(node, announcement.unix_ms, now);
+        self.current.insert(node, announcement.own.release.clone());
+        if announcement.is_waiting() {
             self.waiting.insert(node);
         } else {
             self.waiting.remove(&node);
@@ -156,32 +170,33 @@ impl Contacts {
         self.pinned.contains(&contact.node) && known.is_some_and(|it| it.address != contact.address)
     }
 
-    /// Forgets that nodes run whose last card is too old.
+    /// Forgets that nodes run whose last announcement is too old.
     pub(crate) fn expire(&mut self, now: Instant) {
         self.heard.retain(|_, at| now.since(*at) < RUNNING);
         self.waiting.retain(|node| self.heard.contains_key(node));
-        self.card.sees_cluster = self.card.is_waiting() && self.heard.len() > self.waiting.len();
-        if self.card.is_waiting() {
+        self.announcement.sees_cluster =
+            self.announcement.is_waiting() && self.heard.len() > self.waiting.len();
+        if self.announcement.is_waiting() {
             // A waiting peer has another id after each of its starts.
             self.prune();
         }
     }
 
     pub(crate) const fn allow_founding(&mut self) {
-        self.card.may_found = true;
+        self.announcement.may_found = true;
     }
 
-    /// Ends the wait of a named node, and keeps only what these cards of its cluster say.
+    /// Ends the wait of a named node, and keeps only what these announcements of its cluster say.
     pub(crate) fn enter<'a>(
         &mut self,
         founders: Vec<NodeId>,
-        cards: impl Iterator<Item = &'a Card>,
+        announcements: impl Iterator<Item = &'a Announcement>,
         now: Instant,
     ) {
         self.forget_cluster();
-        self.card.waits_with.clear();
-        self.card.founders = founders;
-        cards.for_each(|card| _ = self.meet(card, Source::Answer, now));
+        self.announcement.waits_with.clear();
+        self.announcement.founders = founders;
+        announcements.for_each(|announcement| _ = self.meet(announcement, Source::Answer, now));
     }
 
     /// Records the peers to which a link is up.
@@ -196,15 +211,15 @@ impl Contacts {
             if self.trusted.take().is_some_and(|trusted| trusted != key) {
                 self.forget_cluster();
             }
-            self.card.key = Some(key);
+            self.announcement.key = Some(key);
         }
-        self.card.has_data = self.card.key.is_some() || status.last.0 > 0;
+        self.announcement.has_data = self.announcement.key.is_some() || status.last.0 > 0;
 
         let mut members = View::of(status);
         if !members.has_members_of(&self.in_log) {
             self.in_log = members.clone();
         }
-        // Uncommitted members count only if the card has none, as after an upgrade or an early
+        // Uncommitted members count only if the announcement has none, as after an upgrade or an early
         // crash. A further node would otherwise take its own list for the voters.
         let committed = Some(status.committed).filter(|it| *it >= self.in_log.index);
         members.index = committed.unwrap_or(LogIndex::START);
@@ -215,26 +230,26 @@ impl Contacts {
     /// Forgets the nodes that are neither members nor running.
     fn prune(&mut self) {
         let mut needed = self.members();
-        needed.extend(self.heard.keys().chain([&self.card.own.node]));
+        needed.extend(self.heard.keys().chain([&self.announcement.own.node]));
         self.others.retain(|node, _| needed.contains(node));
         self.reached.retain(|node, _| needed.contains(node));
         self.clocks.retain(|node, _| needed.contains(node));
     }
 
-    /// Announces these members, unless the card has members of the same or a later index.
+    /// Announces these members, unless the announcement has members of the same or a later index.
     fn adopt(&mut self, view: &View) {
-        let known = &self.card.view;
+        let known = &self.announcement.view;
         let is_later = view.index > known.index || known.voters.is_empty();
         if is_later && !view.voters.is_empty() {
-            self.card.view = view.clone();
+            self.announcement.view = view.clone();
         }
     }
 
     /// Changes the contact of this node.
     pub(crate) fn announce(&mut self, change: impl FnOnce(&mut Contact)) {
-        let earlier = self.card.own.clone();
-        change(&mut self.card.own);
-        self.card.own.supersede(&earlier);
+        let earlier = self.announcement.own.clone();
+        change(&mut self.announcement.own);
+        self.announcement.own.supersede(&earlier);
     }
 
     /// Records an address from an operator.
@@ -253,9 +268,10 @@ impl Contacts {
         // A removed node keeps its links to the members: on Multi-Paxos, the new voters may need it
         // to learn that they vote. With other removed nodes, it could be a quorum of former voters.
         let mut members = self.members();
-        members.retain(|node| !self.is_outside() || self.card.view.has(*node));
+        members.retain(|node| !self.is_outside() || self.announcement.view.has(*node));
         let nodes = members.into_iter().chain(self.given.keys().copied());
-        let nodes = nodes.filter(|node| *node != self.card.own.node && !self.is_succeeded(*node));
+        let nodes =
+            nodes.filter(|node| *node != self.announcement.own.node && !self.is_succeeded(*node));
         nodes
             .filter_map(|node| Some((node, self.address(node)?)))
             .collect()
@@ -271,12 +287,13 @@ impl Contacts {
 
     /// Returns whether the latest known members lack this node.
     pub(crate) fn is_outside(&self) -> bool {
-        !self.card.view.voters.is_empty() && !self.card.view.has(self.card.own.node)
+        !self.announcement.view.voters.is_empty()
+            && !self.announcement.view.has(self.announcement.own.node)
     }
 
     /// Returns whether this node does not vote, and a voter has its name.
     pub(crate) fn awaits_succession(&self) -> bool {
-        let (own, voters) = (&self.card.own, &self.card.view.voters);
+        let (own, voters) = (&self.announcement.own, &self.announcement.view.voters);
         let mut others = voters.iter().filter_map(|voter| self.others.get(voter));
         own.name.is_some()
             && !voters.contains(&own.node)
@@ -286,7 +303,7 @@ impl Contacts {
     /// Returns this node, the members, and the running nodes that are not members.
     pub(crate) fn roster(&self) -> Vec<RosterEntry> {
         let mut nodes = self.members();
-        nodes.extend(self.heard.keys().chain([&self.card.own.node]));
+        nodes.extend(self.heard.keys().chain([&self.announcement.own.node]));
         let contacts = nodes.into_iter().filter_map(|node| self.contact(node));
         let entries = contacts.map(|contact| RosterEntry {
             is_running: self.is_running(contact.node),
@@ -306,7 +323,7 @@ impl Contacts {
         }
     }
 
-    fn relation(&mut self, card: &Card, source: Source) -> Relation {
+    fn relation(&mut self, announcement: &Announcement, source: Source) -> Relation {
         let kin_if = |is_kin| {
             if is_kin {
                 Relation::Kin
@@ -314,17 +331,18 @@ impl Contacts {
                 Relation::Stranger
             }
         };
-        let have_founders = !self.card.founders.is_empty() && !card.founders.is_empty();
-        match (self.card.key, card.key) {
+        let have_founders =
+            !self.announcement.founders.is_empty() && !announcement.founders.is_empty();
+        match (self.announcement.key, announcement.key) {
             (Some(ours), Some(theirs)) => kin_if(ours == theirs),
-            _ if card.is_waiting() => Relation::Newcomer,
-            _ if self.card.is_waiting() => Relation::Kin,
-            _ if have_founders => kin_if(self.card.founders == card.founders),
+            _ if announcement.is_waiting() => Relation::Newcomer,
+            _ if self.announcement.is_waiting() => Relation::Kin,
+            _ if have_founders => kin_if(self.announcement.founders == announcement.founders),
             // A new node needs the address of the leader before it can receive the key.
             (None, Some(theirs)) if source == Source::Answer => {
                 kin_if(*self.trusted.get_or_insert(theirs) == theirs)
             }
-            _ if card.own.name.is_some() => Relation::Newcomer,
+            _ if announcement.own.name.is_some() => Relation::Newcomer,
             // A numbered node without a key may have the id of a member and belong elsewhere.
             _ => Relation::Stranger,
         }
@@ -332,9 +350,9 @@ impl Contacts {
 
     fn learn(&mut self, contact: &Contact) {
         let known = self.others.get(&contact.node);
-        if contact.node == self.card.own.node {
+        if contact.node == self.announcement.own.node {
             // Others know a later edition if this node has lost its file.
-            self.card.own.supersede(contact);
+            self.announcement.own.supersede(contact);
         } else if (contact.is_reachable() || self.listed_address(contact).is_some())
             && known.is_none_or(|known| known.edition < contact.edition)
             && !self.is_contested(contact)
@@ -349,20 +367,26 @@ impl Contacts {
     fn forget_cluster(&mut self) {
         self.others.clear();
         self.heard.clear();
-        self.card.view = View::default();
+        self.announcement.view = View::default();
     }
 
     /// Returns the other members.
     fn members(&self) -> BTreeSet<NodeId> {
-        let members = self.card.view.members().chain(self.in_log.members());
-        members.filter(|node| *node != self.card.own.node).collect()
+        let members = self
+            .announcement
+            .view
+            .members()
+            .chain(self.in_log.members());
+        members
+            .filter(|node| *node != self.announcement.own.node)
+            .collect()
     }
 
     fn contact(&self, node: NodeId) -> Option<Contact> {
-        if node == self.card.own.node {
-            return Some(self.card.own.clone());
+        if node == self.announcement.own.node {
+            return Some(self.announcement.own.clone());
         }
-        // A node of an earlier release has no card.
+        // A node of an earlier release has no announcement.
         self.others.get(&node).cloned().or_else(|| {
             let address = self.given.get(&node)?.clone();
             Some(Contact {
@@ -408,12 +432,14 @@ impl Contacts {
     }
 
     pub(super) fn is_running(&self, node: NodeId) -> bool {
-        node == self.card.own.node || self.linked.contains(&node) || self.heard.contains_key(&node)
+        node == self.announcement.own.node
+            || self.linked.contains(&node)
+            || self.heard.contains_key(&node)
     }
 
     /// Returns whether another node runs under the name and at the address of this one.
     fn is_succeeded(&self, node: NodeId) -> bool {
-        let mut all = self.others.values().chain([&self.card.own]);
+        let mut all = self.others.values().chain([&self.announcement.own]);
         self.others.get(&node).is_some_and(|former| {
             !self.is_running(node)
                 && all.any(|other| is_other_self(former, other) && self.is_running(other.node))

@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use synod_core::NodeId;
 
-use super::Card;
+use super::Announcement;
 use crate::addresses::Names;
 
 /// The surveys of a waiting node.
@@ -46,27 +46,40 @@ impl Founding {
     /// have only answers to later inquiries.
     pub(crate) fn decide(
         &mut self,
-        own: &Card,
+        own: &Announcement,
         listed: &Names,
-        answers: &BTreeMap<String, Card>,
+        answers: &BTreeMap<String, Announcement>,
     ) -> Arrival {
         let (node, earlier) = (own.own.node, self.candidates.take());
-        let started = || answers.values().filter(|card| !card.is_waiting());
-        if let Some(card) = started().find(|card| card.founders.contains(&node)) {
-            return Arrival::Found(card.founders.clone());
+        let started = || {
+            answers
+                .values()
+                .filter(|announcement| !announcement.is_waiting())
+        };
+        if let Some(announcement) =
+            started().find(|announcement| announcement.founders.contains(&node))
+        {
+            return Arrival::Found(announcement.founders.clone());
         }
         // Each of two clusters may add this node, which would give either of them a majority.
         if self.has_met_two_clusters(answers) {
             return Arrival::Wait("is empty, and its peers belong to different clusters".into());
         }
-        if let Some(card) = started().find(|card| card.view.has(node)) {
-            return Arrival::Join(card.founders.clone());
+        if let Some(announcement) = started().find(|announcement| announcement.view.has(node)) {
+            return Arrival::Join(announcement.founders.clone());
         }
         if started().next().is_some() {
             return Arrival::Wait(waiting_to_be_added(own, started()));
         }
         match all_waiting(own, listed, answers) {
-            Ok(_) if answers.values().chain([own]).any(|card| !card.may_found) => Arrival::Listen,
+            Ok(_)
+                if answers
+                    .values()
+                    .chain([own])
+                    .any(|announcement| !announcement.may_found) =>
+            {
+                Arrival::Listen
+            }
             Ok(candidates) if earlier.as_ref() == Some(&candidates) => Arrival::Found(candidates),
             Ok(candidates) => {
                 self.candidates = Some(candidates);
@@ -80,8 +93,8 @@ impl Founding {
 
     /// Records the answers, and returns whether two voters have different keys, or one id as copies
     /// of a directory do. A voter that no longer answers still counts.
-    fn has_met_two_clusters(&mut self, answers: &BTreeMap<String, Card>) -> bool {
-        for Card { own, key, view, .. } in answers.values() {
+    fn has_met_two_clusters(&mut self, answers: &BTreeMap<String, Announcement>) -> bool {
+        for Announcement { own, key, view, .. } in answers.values() {
             match key.filter(|_| view.voters.contains(&own.node)) {
                 Some(key) => self.voters.insert(own.name.clone(), (key, own.node)),
                 None => self.voters.remove(&own.name),
@@ -94,9 +107,9 @@ impl Founding {
 
 /// Returns the ids of all listed nodes, or the first obstacle.
 fn all_waiting(
-    own: &Card,
+    own: &Announcement,
     listed: &Names,
-    answers: &BTreeMap<String, Card>,
+    answers: &BTreeMap<String, Announcement>,
 ) -> Result<Vec<NodeId>, String> {
     let founders = &own.waits_with;
     if !own.is_listed_founder() {
@@ -104,32 +117,39 @@ fn all_waiting(
     }
     let mut candidates = vec![own.own.node];
     // The cluster may have grown beyond the list, and its other nodes may reach only some of the listed ones.
-    if answers.values().chain([own]).any(|card| card.sees_cluster) {
+    if answers
+        .values()
+        .chain([own])
+        .any(|announcement| announcement.sees_cluster)
+    {
         return Err("a node with a cluster has called in the last seconds".into());
     }
     for (name, address) in listed
         .iter()
         .filter(|(name, _)| own.own.name.as_ref() != Some(name) && founders.contains(name))
     {
-        let card = answers
+        let announcement = answers
             .get(address)
             .ok_or_else(|| format!("{name} at {address} does not answer"))?;
-        if card.own.name.as_ref() != Some(name) {
+        if announcement.own.name.as_ref() != Some(name) {
             return Err(format!("{address} is another node than {name}"));
         }
         // With the lists a, b, c and a to e, both a, b and c, d, e would be majorities.
-        if card.waits_with != own.waits_with {
+        if announcement.waits_with != own.waits_with {
             return Err(format!("{name} has other names in its list"));
         }
-        candidates.push(card.own.node);
+        candidates.push(announcement.own.node);
     }
     candidates.sort_unstable();
     Ok(candidates)
 }
 
-fn waiting_to_be_added<'a>(own: &Card, started: impl Iterator<Item = &'a Card>) -> String {
+fn waiting_to_be_added<'a>(
+    own: &Announcement,
+    started: impl Iterator<Item = &'a Announcement>,
+) -> String {
     let name = own.own.name.as_deref().unwrap_or_default();
-    let mut members = started.flat_map(|card| &card.others);
+    let mut members = started.flat_map(|announcement| &announcement.others);
     if members.any(|member| member.name == own.own.name && member.node != own.own.node) {
         "is empty, and a member has its name: it waits for the leader to add it as a learner. If a majority of the \
              volumes is lost, there is no leader; see `synod-ctl members recover --help`".into()

@@ -1,6 +1,6 @@
-//! The exchange of cards: which addresses a node asks, when, and what they have replied.
+//! The exchange of announcements: which addresses a node asks, when, and what they have replied.
 //!
-//! A node asks a peer when their link is new, when its own card has changed, and every second while
+//! A node asks a peer when their link is new, when its own announcement has changed, and every second while
 //! they have no link or the peer has an outdated contact. So a healthy cluster exchanges nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,7 +10,7 @@ use synod_core::machine::LinkId;
 use synod_core::{Instant, NodeId};
 
 use super::contacts::Source;
-use super::{Card, Contact, Contacts, Output, Reply};
+use super::{Announcement, Contact, Contacts, Output, Reply};
 
 /// The time between two inquiries to a peer without a link.
 const RETRY: Duration = Duration::from_secs(1);
@@ -30,7 +30,7 @@ struct Asked {
     /// The age of this process at that time.
     at: Duration,
     link: Option<LinkId>,
-    news: Card,
+    news: Announcement,
     /// The latest reply, perhaps to an earlier inquiry.
     reply: Option<Reply>,
     /// The link during which the inquiry of that reply began.
@@ -40,8 +40,8 @@ struct Asked {
 impl Gossip {
     /// Returns the inquiries that are due at this age of the process.
     pub(super) fn ask(&mut self, contacts: &Contacts, age: Duration) -> Vec<Output> {
-        let card = contacts.card();
-        let news = card.news();
+        let announcement = contacts.announcement();
+        let news = announcement.news();
         let targets = self.targets(contacts);
         self.asked.retain(|it, _| targets.contains_key(it));
 
@@ -50,11 +50,11 @@ impl Gossip {
             let is_in_use = |peer: &NodeId| contacts.address(*peer).as_ref() == Some(&address);
             let linked = peer.filter(is_in_use);
             let link = linked.and_then(|peer| self.links.get(&peer).copied());
-            let is_named = card.own.name.is_some();
+            let is_named = announcement.own.name.is_some();
             let is_due = match self.asked.get(&address) {
                 Some(last) => last.is_due(link, &news, age),
                 // A link shows whether a numbered peer has a release with inquiries.
-                None => link.is_some() || is_named || !card.has_data || age >= RETRY,
+                None => link.is_some() || is_named || !announcement.has_data || age >= RETRY,
             };
             if !is_due || !self.under_way.insert(address.clone()) {
                 continue;
@@ -68,7 +68,7 @@ impl Gossip {
                 address,
                 // The address of a name may have a new node by now.
                 expected: peer.filter(|_| !is_named || link.is_some()),
-                card: Box::new(card.clone()),
+                announcement: Box::new(announcement.clone()),
             });
         }
         inquiries
@@ -76,8 +76,8 @@ impl Gossip {
 
     /// Learns from the reply of an address.
     pub(super) fn record(&mut self, contacts: &mut Contacts, at: &str, reply: Reply, now: Instant) {
-        if let Reply::Card(card) = &reply {
-            let node = card.own.node;
+        if let Reply::Announcement(announcement) = &reply {
+            let node = announcement.own.node;
             let is_in_use = contacts.address(node).as_deref() == Some(at);
             if is_in_use {
                 contacts.pinned.remove(&node);
@@ -89,7 +89,7 @@ impl Gossip {
                 && !contacts
                     .address(node)
                     .is_some_and(|it| self.is_at(node, &it));
-            if contacts.meet(card, Source::Answer, now) && (is_in_use || is_better) {
+            if contacts.meet(announcement, Source::Answer, now) && (is_in_use || is_better) {
                 contacts.reached.insert(node, at.into());
             }
         }
@@ -113,7 +113,7 @@ impl Gossip {
     /// Makes an inquiry to this address due.
     pub(super) fn repeat(&mut self, address: &str) {
         if let Some(asked) = self.asked.get_mut(address) {
-            asked.news = Card::default();
+            asked.news = Announcement::default();
         }
     }
 
@@ -138,13 +138,15 @@ impl Gossip {
         during.is_some() && during.as_ref() == self.links.get(&peer)
     }
 
-    /// Returns the latest cards by address, and a text with the failures of the other addresses.
-    pub(super) fn survey(&self) -> (BTreeMap<String, Card>, String) {
-        let mut cards = BTreeMap::new();
+    /// Returns the latest announcements by address, and a text with the failures of the other addresses.
+    pub(super) fn survey(&self) -> (BTreeMap<String, Announcement>, String) {
+        let mut announcements = BTreeMap::new();
         let mut failures = String::new();
         for (address, asked) in &self.asked {
             match &asked.reply {
-                Some(Reply::Card(card)) => _ = cards.insert(address.clone(), Card::clone(card)),
+                Some(Reply::Announcement(announcement)) => {
+                    _ = announcements.insert(address.clone(), Announcement::clone(announcement))
+                }
                 Some(Reply::Closed) => {
                     let hint = "is it a port for peers, of this version?";
                     failures += &format!("; {address} closes the connection: {hint}");
@@ -153,18 +155,18 @@ impl Gossip {
                 None => {}
             }
         }
-        (cards, failures)
+        (announcements, failures)
     }
 
     /// Returns the addresses that have answered with the key of another cluster.
     pub(super) fn strangers(&self, key: u64) -> impl Iterator<Item = &String> {
         self.asked.keys().filter(move |it| {
-            matches!(self.reply(it), Some(Reply::Card(card)) if card.key.is_some_and(|it| it != key))
+            matches!(self.reply(it), Some(Reply::Announcement(announcement)) if announcement.key.is_some_and(|it| it != key))
         })
     }
 
     fn is_at(&self, node: NodeId, address: &str) -> bool {
-        matches!(self.reply(address), Some(Reply::Card(card)) if card.own.node == node)
+        matches!(self.reply(address), Some(Reply::Announcement(announcement)) if announcement.own.node == node)
     }
 
     /// Returns the addresses to ask, with the node that is expected there.
@@ -185,12 +187,12 @@ impl Gossip {
 }
 
 impl Asked {
-    fn is_due(&self, link: Option<LinkId>, news: &Card, age: Duration) -> bool {
+    fn is_due(&self, link: Option<LinkId>, news: &Announcement, age: Duration) -> bool {
         let own = &news.own;
         let is_outdated =
             |it: &Contact| it.node == own.node && (1..own.edition).contains(&it.edition);
         let is_settled = link.is_some()
-            && matches!(&self.reply, Some(Reply::Card(card)) if !card.others.iter().any(is_outdated));
+            && matches!(&self.reply, Some(Reply::Announcement(announcement)) if !announcement.others.iter().any(is_outdated));
         let pause = if news.has_data {
             RETRY
         } else if age < 2 * RETRY {

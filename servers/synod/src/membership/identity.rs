@@ -1,4 +1,4 @@
-//! Who a node is: its id and its first card, from its settings and its directory.
+//! Who a node is: its id and its first announcement, from its settings and its directory.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,8 +7,8 @@ use synod_core::NodeId;
 use synod_core::replication::StoredNode;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::card::ProtocolName;
-use super::{Card, Contact, Contacts, Release};
+use super::announcement::ProtocolName;
+use super::{Announcement, Contact, Contacts, Release};
 use crate::addresses::Names;
 
 /// The checked settings that concern the members.
@@ -37,7 +37,7 @@ pub(crate) enum Peers {
 #[derive(Default)]
 pub(crate) struct Volume {
     pub(crate) log: Option<StoredNode>,
-    pub(crate) card: Option<Card>,
+    pub(crate) announcement: Option<Announcement>,
     /// The addresses from operators.
     pub(crate) addresses: BTreeMap<NodeId, String>,
     /// The names that become voters of the cluster which this node has recovered.
@@ -45,57 +45,63 @@ pub(crate) struct Volume {
 }
 
 impl Setup {
-    /// Returns the stored card, unless the log has been lost or exchanged since it was written.
-    pub(super) fn valid_card<'a>(&self, volume: &'a Volume) -> Option<&'a Card> {
-        let card = volume.card.as_ref()?;
+    /// Returns the stored announcement, unless the log has been lost or exchanged since it was written.
+    pub(super) fn valid_announcement<'a>(&self, volume: &'a Volume) -> Option<&'a Announcement> {
+        let announcement = volume.announcement.as_ref()?;
         let is_valid = match &volume.log {
             Some(log) => {
                 let key = log.cluster.map(|key| key.0);
-                card.own.node == log.node && (card.key.is_none() || card.key == key)
+                announcement.own.node == log.node
+                    && (announcement.key.is_none() || announcement.key == key)
             }
             // The node has offered its id, so its peers may have made it a founder.
-            None => card.is_waiting() && card.may_found && card.own.name == self.name(),
+            None => {
+                announcement.is_waiting()
+                    && announcement.may_found
+                    && announcement.own.name == self.name()
+            }
         };
-        is_valid.then_some(card)
+        is_valid.then_some(announcement)
     }
 
     /// Returns the knowledge with which a node starts, or the reason why it cannot use the volume.
     pub(super) fn first_contacts(&self, volume: &Volume, seed: u64) -> Result<Contacts, String> {
         let log = volume.log.as_ref();
-        let stored = self.valid_card(volume);
-        let mut card = stored.cloned().unwrap_or_default();
-        if let (Some(owner), Some(name)) = (&card.own.name, self.name())
+        let stored = self.valid_announcement(volume);
+        let mut announcement = stored.cloned().unwrap_or_default();
+        if let (Some(owner), Some(name)) = (&announcement.own.name, self.name())
             && *owner != name
         {
             return Err(format!(
                 "it belongs to the node {owner}, not {name}; correct the path or the name"
             ));
         }
-        if card.key.is_none() && card.founders.is_empty() {
+        if announcement.key.is_none() && announcement.founders.is_empty() {
             // A wrong list may have led to another cluster, whose members would displace those of
             // the right one.
-            (card.view, card.others) = Default::default();
+            (announcement.view, announcement.others) = Default::default();
         }
 
         let id = log.map(|log| log.node);
-        let id = id.or_else(|| stored.map(|card| card.own.node));
-        card.own = Contact {
-            client_address: card.own.client_address,
-            edition: card.own.edition.max(1),
-            former: card.own.former,
+        let id = id.or_else(|| stored.map(|announcement| announcement.own.node));
+        announcement.own = Contact {
+            client_address: announcement.own.client_address,
+            edition: announcement.own.edition.max(1),
+            former: announcement.own.former,
             ..self.contact(id.unwrap_or_else(|| nine_digits(seed)))
         };
         if let Some(stored) = stored {
-            card.own.supersede(&stored.own);
+            announcement.own.supersede(&stored.own);
         }
 
-        card.waits_with = log.map_or_else(|| self.founders.clone(), |_| Vec::new());
-        card.may_found = false;
-        card.key = log.and_then(|log| log.cluster).map(|key| key.0);
-        card.has_data = card.key.is_some() || log.is_some_and(|log| log.rank.1.0 > 0);
-        card.protocol = ProtocolName(Some(self.protocol.into()));
+        announcement.waits_with = log.map_or_else(|| self.founders.clone(), |_| Vec::new());
+        announcement.may_found = false;
+        announcement.key = log.and_then(|log| log.cluster).map(|key| key.0);
+        announcement.has_data =
+            announcement.key.is_some() || log.is_some_and(|log| log.rank.1.0 > 0);
+        announcement.protocol = ProtocolName(Some(self.protocol.into()));
 
-        let mut contacts = Contacts::new(card, volume.addresses.clone(), Names::new());
+        let mut contacts = Contacts::new(announcement, volume.addresses.clone(), Names::new());
         match &self.peers {
             Peers::Numbered(_, list) => contacts.given.extend(list.clone()),
             Peers::Named(_, list) => contacts.listed.clone_from(list),
@@ -103,30 +109,35 @@ impl Setup {
         Ok(contacts)
     }
 
-    /// Returns the card of a voter in a cluster that starts from a backup. All voters derive the
+    /// Returns the announcement of a voter in a cluster that starts from a backup. All voters derive the
     /// same ids from their names.
-    pub(crate) fn restored_card(&self) -> Card {
+    pub(crate) fn restored_announcement(&self) -> Announcement {
         let id_of = |name: &str| nine_digits(xxh3_64(name.as_bytes()));
-        let mut card = Card {
+        let mut announcement = Announcement {
             own: self.contact(id_of(&self.name().unwrap_or_default())),
             has_data: true,
-            ..Card::default()
+            ..Announcement::default()
         };
         match &self.peers {
-            Peers::Numbered(_, list) => card.view.voters.extend(list.keys()),
+            Peers::Numbered(_, list) => announcement.view.voters.extend(list.keys()),
             Peers::Named(own, list) => {
-                card.view.voters.extend(list.keys().map(|name| id_of(name)));
+                announcement
+                    .view
+                    .voters
+                    .extend(list.keys().map(|name| id_of(name)));
                 let others = list.iter().filter(|(name, _)| *name != own);
-                card.others.extend(others.map(|(name, address)| Contact {
-                    node: id_of(name),
-                    name: Some(name.clone()),
-                    address: address.clone(),
-                    ..Contact::default()
-                }));
+                announcement
+                    .others
+                    .extend(others.map(|(name, address)| Contact {
+                        node: id_of(name),
+                        name: Some(name.clone()),
+                        address: address.clone(),
+                        ..Contact::default()
+                    }));
             }
         }
-        card.view.voters.sort_unstable();
-        card
+        announcement.view.voters.sort_unstable();
+        announcement
     }
 
     pub(super) fn name(&self) -> Option<String> {

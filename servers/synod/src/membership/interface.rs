@@ -7,7 +7,7 @@ use synod_core::machine::{ClusterKey, LinkId};
 use synod_core::replication::IdentityEvent;
 use synod_core::{NodeId, Status};
 
-use super::Card;
+use super::Announcement;
 
 /// An event that the driver passes to the machine.
 #[derive(Clone, Debug)]
@@ -22,7 +22,7 @@ pub(crate) enum Input {
     Log(Box<Status>, Option<ClusterKey>),
     /// The log has reported this.
     Identity(IdentityEvent),
-    /// The write of the card has ended.
+    /// The write of the announcement has ended.
     Stored(Result<(), String>),
     /// The attempt at a step has ended. The log shows its effect.
     Changed,
@@ -33,7 +33,7 @@ pub(crate) enum Input {
 /// The result of an inquiry.
 #[derive(Clone, Debug)]
 pub(crate) enum Reply {
-    Card(Box<Card>),
+    Announcement(Box<Announcement>),
     /// The connection was closed, as by a node of `4cfb0ae`.
     Closed,
     Failed(String),
@@ -42,17 +42,17 @@ pub(crate) enum Reply {
 /// An action of the driver. None of them may delay another one.
 #[derive(Clone, Debug)]
 pub(crate) enum Output {
-    /// Exchanges cards with the node at an address. Fails if that is not the expected node.
+    /// Exchanges announcements with the node at an address. Fails if that is not the expected node.
     Ask {
         address: String,
         expected: Option<NodeId>,
-        card: Box<Card>,
+        announcement: Box<Announcement>,
     },
     /// Accepts links of a peer, and dials it at this address.
     Link(NodeId, String),
     Unlink(NodeId),
     /// Replaces the file `members`. At most one write is under way.
-    Store(Box<Card>),
+    Store(Box<Announcement>),
     /// Starts the log with these first voters. A node that joins or continues has none.
     Start(Vec<NodeId>),
     /// Attempts a step. At most one is under way.

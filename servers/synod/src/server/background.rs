@@ -134,7 +134,7 @@ pub(super) async fn cover(endpoint: &Endpoint, index: LogIndex) -> Result<(), Sn
 
 /// Returns whether all nodes that differ from this one are known to run other builds.
 fn follows_builds(endpoint: &Endpoint, found: &Verification) -> bool {
-    let builds = lock(&endpoint.gate.life).contacts.other_builds();
+    let builds = lock(&endpoint.gate.lifecycle).contacts.other_builds();
     found.digests.iter().all(|(node, digest)| {
         let agrees = found.digests.contains(&(endpoint.node.node(), *digest));
         agrees || builds.get(node).is_some_and(Option::is_some)
@@ -177,7 +177,7 @@ async fn announce_release(endpoint: &Endpoint) {
         endpoint.runtime.sleep(SNAPSHOT_PAUSE).await;
     }
     if node.status().await.is_ok() {
-        let contacts = &mut lock(&gate.life).contacts;
+        let contacts = &mut lock(&gate.lifecycle).contacts;
         contacts.announce(|own| own.release = gate.rules.release.clone());
     }
 }

@@ -77,7 +77,7 @@ async fn record_early(endpoint: &Endpoint) {
         endpoint.runtime.sleep(QUIET.max(rest)).await;
 
         // A changed effect should halt a rollout before the next node restarts.
-        let builds = lock(&endpoint.gate.life).contacts.other_builds();
+        let builds = lock(&endpoint.gate.lifecycle).contacts.other_builds();
         let is_rollout = builds.values().any(Option::is_some);
         let is_due = is_rollout || engine.changed() == before || round.is_power_of_two();
         // Replicas that differ would raise an alarm at each pause.

@@ -85,7 +85,10 @@ async fn inquire(
         .iter()
         .map(|it| (it.command.clone(), it.reading.clone()));
     let request = PeerRequest::Readings(pairs.collect());
-    let address = lock(&endpoint.gate.life).contacts.peers().remove(&node);
+    let address = lock(&endpoint.gate.lifecycle)
+        .contacts
+        .peers()
+        .remove(&node);
     let address = address.ok_or(OutOfTurn)?;
 
     endpoint.runtime.sleep(PAUSE).await;
@@ -101,7 +104,7 @@ async fn inquire(
 async fn ask(members: Members<'_>, silent: &Silent, batch: Vec<Question>) {
     let gate = &members.endpoint.gate;
     let mut answers = Vec::new();
-    let mut unheard = lock(&gate.life).contacts.other_builds();
+    let mut unheard = lock(&gate.lifecycle).contacts.other_builds();
     for link @ (node, _) in members.links.linked() {
         let Some(build) = unheard.get(&node).cloned() else {
             continue;
@@ -110,9 +113,9 @@ async fn ask(members: Members<'_>, silent: &Silent, batch: Vec<Question>) {
             match inquire(members, node, &batch).await {
                 Ok(readings) => {
                     unheard.retain(|other, its| *other != node && (its.is_none() || *its != build));
-                    answers.push((lock(&gate.life).contacts.label(node), readings));
+                    answers.push((lock(&gate.lifecycle).contacts.label(node), readings));
                 }
-                // It has an earlier release, or not even its card can pass the network.
+                // It has an earlier release, or not even its announcement can pass the network.
                 Err(_) if build.is_none() => _ = lock(silent).insert(link, gate.runtime.now()),
                 Err(_) => _ = lock(silent).insert(link, gate.runtime.now() + GRACE),
             }
@@ -126,7 +129,7 @@ async fn ask(members: Members<'_>, silent: &Silent, batch: Vec<Question>) {
     }
 
     // A minority that is down must not stop the writes, and a command must never stop a majority.
-    let voters = lock(&gate.life).contacts.own().view.voters.clone();
+    let voters = lock(&gate.lifecycle).contacts.own().view.voters.clone();
     if 2 * unheard.keys().filter(|it| voters.contains(it)).count() >= voters.len() {
         return;
     }

@@ -1,4 +1,4 @@
-//! The data directory: the write-ahead log, and the name of the cluster and the card of the node beside it. All functions block.
+//! The data directory: the write-ahead log, and the name of the cluster and the announcement of the node beside it. All functions block.
 
 use std::fs;
 use std::io;
@@ -12,13 +12,13 @@ use crate::address_book::AddressBook;
 use crate::cluster::Cluster;
 use crate::error::StartError;
 use crate::files::{DataDirectory, OWN_STORAGE};
-use crate::membership::{Card, Volume};
+use crate::membership::{Announcement, Volume};
 use crate::recovery_order::Step;
 
 /// The file with the name of the cluster. The log has the node and the protocol.
 const NAME: &str = "cluster";
 
-/// The file with the card of the node. Earlier releases ignore it.
+/// The file with the announcement of the node. Earlier releases ignore it.
 pub(super) const MEMBERS: &str = "members";
 
 /// Opens the write-ahead log, unless the node has another storage. Creates it only if `may_be_new`.
@@ -109,7 +109,7 @@ impl Markers {
     }
 }
 
-/// Reads the files beside the log. Peers tell a node the content of a missing or damaged card.
+/// Reads the files beside the log. Peers tell a node the content of a missing or damaged announcement.
 pub(super) fn read(
     path: &DataDirectory,
     log: Option<StoredNode>,
@@ -117,13 +117,19 @@ pub(super) fn read(
     let book = AddressBook::open(path)?;
     let volume = Volume {
         log,
-        card: path.read(MEMBERS).ok().and_then(|it| Card::open(it.into())),
+        announcement: path
+            .read(MEMBERS)
+            .ok()
+            .and_then(|it| Announcement::open(it.into())),
         addresses: book.entries(),
         regrow: Step::Regrow.order(path).map(|order| order.emptied),
     };
     Ok((book, volume))
 }
 
-pub(super) fn store_card(path: &DataDirectory, card: &Card) -> io::Result<()> {
-    path.replace(MEMBERS, card.seal())
+pub(super) fn store_announcement(
+    path: &DataDirectory,
+    announcement: &Announcement,
+) -> io::Result<()> {
+    path.replace(MEMBERS, announcement.seal())
 }

@@ -1,4 +1,4 @@
-//! The loop that carries out the outputs of [`Life`]. It decides nothing, and waits for no write.
+//! The loop that carries out the outputs of [`Lifecycle`]. It decides nothing, and waits for no write.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -16,16 +16,16 @@ use super::directory;
 use super::event::{Event, Observer};
 use super::in_use::InUse;
 use super::links::Links;
-use super::peer_request::{PeerRequest, card_of};
+use super::peer_request::{PeerRequest, announcement_of};
 use crate::endpoint::Endpoint;
 use crate::files::DataDirectory;
-use crate::membership::{Card, Input, Life, Output, Reply, Report, Step, Stop};
+use crate::membership::{Announcement, Input, Lifecycle, Output, Reply, Report, Step, Stop};
 use crate::runtime::{Runtime, lock};
 use crate::{durable, recovery_order};
 
-/// The driver of a node's [`Life`].
+/// The driver of a node's [`Lifecycle`].
 pub(super) struct Driver {
-    life: Arc<Mutex<Life>>,
+    lifecycle: Arc<Mutex<Lifecycle>>,
     io: Arc<Io>,
     observer: Observer,
     tasks: BTreeMap<&'static str, Arc<Task>>,
@@ -43,14 +43,14 @@ struct Io {
 
 impl Driver {
     pub(super) fn new(
-        life: &Arc<Mutex<Life>>,
+        lifecycle: &Arc<Mutex<Lifecycle>>,
         links: &Arc<dyn Links>,
         runtime: &Runtime,
         settings: &Settings,
         in_use: &InUse,
     ) -> Self {
         Self {
-            life: Arc::clone(life),
+            lifecycle: Arc::clone(lifecycle),
             io: Arc::new(Io {
                 links: Arc::clone(links),
                 runtime: runtime.clone(),
@@ -71,9 +71,9 @@ impl Driver {
         server: Option<&Arc<Endpoint>>,
     ) -> Result<Vec<NodeId>, Stop> {
         let runtime = self.io.runtime.clone();
-        let life = Arc::clone(&self.life);
-        let handle = |input| lock(&life).handle(input, runtime.now());
-        let poll = || lock(&life).poll();
+        let lifecycle = Arc::clone(&self.lifecycle);
+        let handle = |input| lock(&lifecycle).handle(input, runtime.now());
+        let poll = || lock(&lifecycle).poll();
         let mut tick = runtime.now();
         loop {
             let is_tick = runtime.now() >= tick;
@@ -85,7 +85,7 @@ impl Driver {
                     server.gate.confirm_time();
                 }
                 handle(Input::Tick(self.io.links.linked()));
-                tick = runtime.now() + lock(&life).pause();
+                tick = runtime.now() + lock(&lifecycle).pause();
             }
 
             while let Some(output) = poll() {
@@ -94,12 +94,15 @@ impl Driver {
                     Output::Ask {
                         address,
                         expected,
-                        card,
-                    } => self.under_way.push(io.ask(address, expected, card).boxed()),
+                        announcement,
+                    } => self
+                        .under_way
+                        .push(io.ask(address, expected, announcement).boxed()),
                     Output::Link(peer, address) => _ = io.links.set(peer, address),
                     Output::Unlink(peer) => io.links.remove(peer),
-                    Output::Store(card) => {
-                        let write = io.write(move |data| directory::store_card(data, &card));
+                    Output::Store(announcement) => {
+                        let write = io
+                            .write(move |data| directory::store_announcement(data, &announcement));
                         self.attempt("members_file", write, Input::Stored);
                     }
                     Output::Change(step) => {
@@ -138,7 +141,7 @@ impl Driver {
         work: impl Future<Output = durable::Result<()>> + Send + 'static,
         input: fn(Result<(), String>) -> Input,
     ) {
-        let NodeId(id) = lock(&self.life).id();
+        let NodeId(id) = lock(&self.lifecycle).id();
         let start = || Arc::new(Task::start(name, id));
         let task = Arc::clone(self.tasks.entry(name).or_insert_with(start));
         let runtime = self.io.runtime.clone();
@@ -150,15 +153,20 @@ impl Driver {
 }
 
 impl Io {
-    async fn ask(self: Arc<Self>, address: String, peer: Option<NodeId>, card: Box<Card>) -> Input {
+    async fn ask(
+        self: Arc<Self>,
+        address: String,
+        peer: Option<NodeId>,
+        announcement: Box<Announcement>,
+    ) -> Input {
         let peer = peer.unwrap_or(ANY_NODE);
-        let request = PeerRequest::Card(card).into_bytes();
+        let request = PeerRequest::Announcement(announcement).into_bytes();
         let reply = match self.links.inquire(peer, &address, request).await {
             Ok((from, _)) if ![from, ANY_NODE].contains(&peer) => {
                 Reply::Failed(format!("it is node {}", from.0))
             }
-            Ok((from, answer)) => match card_of(from, answer) {
-                Some(card) => Reply::Card(Box::new(card)),
+            Ok((from, answer)) => match announcement_of(from, answer) {
+                Some(announcement) => Reply::Announcement(Box::new(announcement)),
                 None => Reply::Failed("its answer is unreadable".into()),
             },
             Err(HandshakeError::Refused(Refusal::OwnId(_))) => return Input::Twin(address),
@@ -195,21 +203,28 @@ impl Io {
 }
 
 /// Returns the function that tells the machine when a peer follows another process with its id.
-pub(super) fn note_refusal(life: Arc<Mutex<Life>>, runtime: Runtime) -> impl Fn(&TransportEvent) {
+pub(super) fn note_refusal(
+    lifecycle: Arc<Mutex<Lifecycle>>,
+    runtime: Runtime,
+) -> impl Fn(&TransportEvent) {
     move |event| {
         if let TransportEvent::RefusedBy { peer, why, .. } = event
             && let (Some(peer), Refusal::Duplicate(_)) = (peer, why)
         {
-            lock(&life).handle(Input::Duplicate(*peer), runtime.now());
+            lock(&lifecycle).handle(Input::Duplicate(*peer), runtime.now());
         }
     }
 }
 
 /// Returns an observer that also tells the machine what the log reports about identities.
-pub(super) fn note_identity(life: Arc<Mutex<Life>>, runtime: Runtime, next: Observer) -> Observer {
+pub(super) fn note_identity(
+    lifecycle: Arc<Mutex<Lifecycle>>,
+    runtime: Runtime,
+    next: Observer,
+) -> Observer {
     Arc::new(move |event| {
         if let Event::Identity(event) = event {
-            lock(&life).handle(Input::Identity(event.clone()), runtime.now());
+            lock(&lifecycle).handle(Input::Identity(event.clone()), runtime.now());
         }
         next(event);
     })

@@ -66,14 +66,14 @@ impl Members<'_> {
             let responder = Responder {
                 engine: Arc::clone(&gate.engine),
                 rules: gate.rules.clone(),
-                life: Arc::clone(&gate.life),
+                lifecycle: Arc::clone(&gate.lifecycle),
                 runtime: gate.runtime.clone(),
             };
             return Ok(responder
                 .answer(node, request)
                 .expect("a node can read its own requests"));
         }
-        let address = lock(&gate.life).contacts.peers().remove(&node);
+        let address = lock(&gate.lifecycle).contacts.peers().remove(&node);
         let address = address.ok_or("its address is unknown")?;
         match self.links.inquire(node, &address, request).await {
             Ok((from, answer)) if from == node => Ok(answer),

@@ -11,12 +11,12 @@ use synod_core::{Clock as _, Decode, Encode, LogIndex, NodeId};
 use crate::api::unix_ms;
 use crate::endpoint::Rules;
 use crate::engine::{Comparisons, Part, Shared, Transfer};
-use crate::membership::{Card, Life};
+use crate::membership::{Announcement, Lifecycle};
 use crate::runtime::{Runtime, lock};
 use crate::verification::BUSY;
 use crate::wire::CHUNK_TIMEOUT;
 
-// The words with which requests begin. No card begins with one, so a release that does not know a
+// The words with which requests begin. No announcement begins with one, so a release that does not know a
 // word closes the connection. A change of the digest's definition needs a new word.
 const DIGEST: &[u8] = b"digest 2";
 const EARLIER_DIGEST: &[u8] = b"digest 1";
@@ -28,8 +28,8 @@ pub(super) const MAX_COMMANDS: usize = 1024;
 
 /// A request of one node to another.
 pub(super) enum PeerRequest {
-    /// The sender's card. The answer is that of the receiver.
-    Card(Box<Card>),
+    /// The sender's announcement. The answer is that of the receiver.
+    Announcement(Box<Announcement>),
     /// Asks for the digest of the state at an entry. The answer is an [`Outcome`].
     Digest { index: LogIndex, version: u32 },
     /// The same request of `d84831b1`, whose digests are not comparable with these.
@@ -51,7 +51,7 @@ type Outcome = Result<u64, (String, u64)>;
 impl PeerRequest {
     pub(super) fn into_bytes(self) -> Bytes {
         let (word, fields) = match self {
-            Self::Card(card) => return stamped(*card),
+            Self::Announcement(announcement) => return stamped(*announcement),
             Self::Digest { index, version } => (DIGEST, (index, version).to_bytes()),
             Self::EarlierDigest => (EARLIER_DIGEST, Bytes::new()),
             Self::SnapshotPart {
@@ -86,7 +86,8 @@ impl PeerRequest {
                 .map(|_| Decode::decode(&mut fields).ok());
             pairs.collect::<Option<_>>().map(Self::Readings)
         } else {
-            card_of(from, bytes).map(|card| Self::Card(Box::new(card)))
+            announcement_of(from, bytes)
+                .map(|announcement| Self::Announcement(Box::new(announcement)))
         }
     }
 }
@@ -95,7 +96,7 @@ impl PeerRequest {
 pub(super) struct Responder {
     pub(super) engine: Arc<Shared>,
     pub(super) rules: Rules,
-    pub(super) life: Arc<Mutex<Life>>,
+    pub(super) lifecycle: Arc<Mutex<Lifecycle>>,
     pub(super) runtime: Runtime,
 }
 
@@ -104,8 +105,10 @@ impl Responder {
     pub(super) fn answer(&self, from: NodeId, request: Bytes) -> Option<Bytes> {
         let own_version = self.rules.release.version;
         let outcome = match PeerRequest::decode(from, request)? {
-            PeerRequest::Card(card) => {
-                return Some(stamped(lock(&self.life).answer(&card, self.runtime.now())));
+            PeerRequest::Announcement(announcement) => {
+                return Some(stamped(
+                    lock(&self.lifecycle).answer(&announcement, self.runtime.now()),
+                ));
             }
             PeerRequest::Readings(commands) => {
                 let read = |command| self.rules.reading(command);
@@ -130,15 +133,15 @@ impl Responder {
     }
 }
 
-/// Seals a card with the present time.
-fn stamped(mut card: Card) -> Bytes {
-    card.unix_ms = unix_ms(SystemTime::now());
-    card.seal()
+/// Seals an announcement with the present time.
+fn stamped(mut announcement: Announcement) -> Bytes {
+    announcement.unix_ms = unix_ms(SystemTime::now());
+    announcement.seal()
 }
 
-/// Reads a card, which must be that of `from`.
-pub(super) fn card_of(from: NodeId, sealed: Bytes) -> Option<Card> {
-    Card::open(sealed).filter(|card| card.own.node == from)
+/// Reads an announcement, which must be that of `from`.
+pub(super) fn announcement_of(from: NodeId, sealed: Bytes) -> Option<Announcement> {
+    Announcement::open(sealed).filter(|announcement| announcement.own.node == from)
 }
 
 fn digest(own: &Comparisons, index: LogIndex) -> Outcome {
@@ -187,12 +190,12 @@ mod tests {
             .peers("1=localhost:1")
             .data("unused");
         let setup = crate::server::settings_check::check(&builder.settings, rules.release.clone());
-        let life = Life::new(setup.unwrap(), Default::default(), 0, runtime.now());
-        let life = Arc::new(Mutex::new(life.unwrap()));
+        let lifecycle = Lifecycle::new(setup.unwrap(), Default::default(), 0, runtime.now());
+        let lifecycle = Arc::new(Mutex::new(lifecycle.unwrap()));
         Responder {
             engine: Arc::default(),
             rules,
-            life,
+            lifecycle,
             runtime,
         }
     }

@@ -114,7 +114,9 @@ async fn repair(members: Members<'_>, observer: &Observer) -> Result<()> {
     }
 
     // Between builds, the majority shows only how far a rollout has come, not which state is right.
-    let others = lock(&members.endpoint.gate.life).contacts.other_builds();
+    let others = lock(&members.endpoint.gate.lifecycle)
+        .contacts
+        .other_builds();
     donors.retain(|donor| engine.lacks_import() || !others.contains_key(donor));
     let choice = (fresh_seed() as usize).checked_rem(donors.len());
     let donor = donors[choice.ok_or(OTHER_BUILD)?];

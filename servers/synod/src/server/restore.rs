@@ -80,9 +80,10 @@ fn fill_directory(
     options: RestoreOptions,
 ) -> Result<RestoreReport, StartError> {
     let mut settings = builder.settings;
-    let mut card = settings_check::check(&settings, Release::default())?.restored_card();
-    settings.id = card.own.node;
-    let (id, data, voters) = (settings.id, &settings.data, &card.view.voters);
+    let mut announcement =
+        settings_check::check(&settings, Release::default())?.restored_announcement();
+    settings.id = announcement.own.node;
+    let (id, data, voters) = (settings.id, &settings.data, &announcement.view.voters);
     if settings.join {
         return Err(StartError::setting(
             "join",
@@ -96,22 +97,22 @@ fn fill_directory(
 
     let backup = config.open_backup(&file, &options);
     let backup = backup.map_err(StartError::Restore)?;
-    card.key = Some(backup.genesis.cluster.0);
+    announcement.key = Some(backup.genesis.cluster.0);
     let record = || {
         directory::Markers::new(&settings.cluster, builder.storage.is_some()).record(data)?;
-        directory::store_card(data, &card).map_err(failed)
+        directory::store_announcement(data, &announcement).map_err(failed)
     };
 
     let report = if let Some(storage) = &builder.storage {
         directory::prepare(data, &settings.cluster)?;
         let found = block_on(storage.restore()).map_err(|it| StartError::Restore(it.into()))?;
-        let has_card = data.has(directory::MEMBERS).map_err(failed)?;
-        if has_card || found.state.is_some() || found.snapshot.is_some() {
+        let has_announcement = data.has(directory::MEMBERS).map_err(failed)?;
+        if has_announcement || found.state.is_some() || found.snapshot.is_some() {
             let why = "it or its storage has data; a restore needs both empty";
             return Err(StartError::directory(data, why));
         }
 
-        // Beside this card, no node starts until the storage has the last record.
+        // Beside this announcement, no node starts until the storage has the last record.
         record()?;
         let report = backup.copy(|record| block_on(storage.write(record.into())));
         report.map_err(StartError::Restore)?

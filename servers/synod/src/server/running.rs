@@ -130,7 +130,7 @@ impl<S> Server<S> {
     /// Returns the members, and the running nodes that wait to be added, as far as this node knows.
     #[must_use]
     pub fn roster(&self) -> Vec<RosterEntry> {
-        lock(&self.running.endpoint.operations.life)
+        lock(&self.running.endpoint.operations.lifecycle)
             .contacts
             .roster()
     }
@@ -146,7 +146,7 @@ impl<S> Server<S> {
         let malformed = |error| StartError::setting("peers", error);
         let name = parse_name(name).map_err(malformed)?;
         let address = parse_address(address).map_err(malformed)?;
-        let contacts = &mut lock(&self.running.endpoint.operations.life).contacts;
+        let contacts = &mut lock(&self.running.endpoint.operations.lifecycle).contacts;
         contacts.listed.insert(name, address);
         Ok(())
     }

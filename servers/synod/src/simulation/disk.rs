@@ -13,7 +13,7 @@ use synod_core::replication::Genesis;
 use super::history::Version;
 use super::kernel::{Event, Kernel, Pid};
 use super::log::LogInput;
-use crate::membership::Card;
+use crate::membership::Announcement;
 
 /// The time of a sync on a healthy disk.
 const SYNC: Duration = Duration::from_millis(2);
@@ -35,7 +35,7 @@ pub(super) struct Drive {
 #[derive(Clone, Default)]
 pub(super) struct Image {
     pub(super) log: MemoryLog,
-    pub(super) card: Option<Card>,
+    pub(super) announcement: Option<Announcement>,
     pub(super) addresses: BTreeMap<NodeId, String>,
     pub(super) regrow: Option<Vec<String>>,
 }

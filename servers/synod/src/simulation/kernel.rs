@@ -12,7 +12,7 @@ use synod_sim::{Agenda, AnyMessage, CoverageCounters};
 
 use super::history::History;
 use super::schedule::Script;
-use crate::membership::{Card, Reply};
+use crate::membership::{Announcement, Reply};
 
 pub(super) struct Kernel {
     pub(super) script: Script,
@@ -55,11 +55,11 @@ pub(super) enum Event {
     /// The peer has closed this link.
     Closed(NodeId, LinkId),
     Dial(NodeId),
-    Call(Pid, Inquiry, Box<Card>),
+    Call(Pid, Inquiry, Box<Announcement>),
     Reply(Inquiry, Reply),
     Synced,
     Load(LoadId, LogLoad),
-    CardStored(Box<Card>),
+    AnnouncementStored(Box<Announcement>),
     Changed,
     Duplicate(NodeId),
 }
@@ -69,7 +69,7 @@ pub(super) struct Inquiry(pub(super) u64);
 
 pub(super) enum Effect {
     Dials(NodeId),
-    Asks(String, Inquiry, Box<Card>),
+    Asks(String, Inquiry, Box<Announcement>),
     /// The process has applied another entry at this index than an earlier process.
     Forks(LogIndex),
     Leads(u64),

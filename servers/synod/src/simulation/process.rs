@@ -1,4 +1,4 @@
-//! A running server: the driver of the machine of its life, and of its log.
+//! A running server: the driver of the machine of its lifecycle, and of its log.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use super::disk::{self, Drive, Write};
 use super::history::Version;
 use super::kernel::{Effect, Event, Inquiry, Kernel, Pid};
 use super::log::{Log, LogInput, LogOutput};
-use crate::membership::{Input, Life, Output, Reply, Report, Setup, Step, Volume};
+use crate::membership::{Input, Lifecycle, Output, Reply, Report, Setup, Step, Volume};
 
 /// The transport's pauses between two attempts to dial.
 const REDIAL: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(2));
@@ -26,7 +26,7 @@ pub(super) struct Process {
     pub(super) pid: Pid,
     pub(super) label: String,
     pub(super) began: Instant,
-    pub(super) life: Life,
+    pub(super) lifecycle: Lifecycle,
     pub(super) state: Version,
     pub(super) leads: bool,
     /// Its messages for the operator.
@@ -42,7 +42,7 @@ pub(super) struct Process {
     /// The earliest timer of the log that is on the agenda.
     timer: Option<Instant>,
     snapshot: LogIndex,
-    /// The ticks since the last output of `life`.
+    /// The ticks since the last output of `lifecycle`.
     idle_ticks: u32,
 }
 
@@ -73,26 +73,27 @@ impl Process {
         drive.image.log.restart();
         let volume = Volume {
             log: kernel.script.protocol.examine(&drive.image.log),
-            card: drive.image.card.clone(),
+            announcement: drive.image.announcement.clone(),
             addresses: drive.image.addresses.clone(),
             regrow: drive.image.regrow.clone(),
         };
-        let mut life = Life::new(setup, volume, kernel.rng.next_u64(), kernel.now).unwrap();
+        let mut lifecycle =
+            Lifecycle::new(setup, volume, kernel.rng.next_u64(), kernel.now).unwrap();
         if let Some(bug) = kernel.script.bug {
-            life.plant(bug);
+            lifecycle.plant(bug);
         }
 
         let last = drive.image.log.last();
         kernel.note(format_args!(
             "{label} starts as {}, with a log up to {last}",
-            life.id()
+            lifecycle.id()
         ));
         kernel.later(Duration::ZERO, pid, Event::Tick);
         Self {
             pid,
             label,
             began: kernel.now,
-            life,
+            lifecycle,
             state: Version::default(),
             leads: false,
             said: Vec::new(),
@@ -108,7 +109,7 @@ impl Process {
     }
 
     pub(super) fn id(&self) -> NodeId {
-        self.life.id()
+        self.lifecycle.id()
     }
 
     pub(super) fn key(&self) -> Option<ClusterKey> {
@@ -148,8 +149,9 @@ impl Process {
                     kernel.effects.push(Effect::Dials(peer));
                 }
             }
-            Event::Call(caller, inquiry, card) => {
-                let reply = Reply::Card(Box::new(self.life.answer(&card, now)));
+            Event::Call(caller, inquiry, announcement) => {
+                let reply =
+                    Reply::Announcement(Box::new(self.lifecycle.answer(&announcement, now)));
                 kernel.send(self.pid.host, caller, Event::Reply(inquiry, reply));
             }
             Event::Reply(inquiry, reply) => self.on_reply(now, inquiry, reply),
@@ -161,20 +163,20 @@ impl Process {
             Event::Load(id, load) => {
                 self.tell_log(now, LogInput::Loaded(id, drive.image.log.load(&load)))
             }
-            Event::CardStored(card) => {
-                drive.image.card = Some(*card);
-                self.life.handle(Input::Stored(Ok(())), now);
+            Event::AnnouncementStored(announcement) => {
+                drive.image.announcement = Some(*announcement);
+                self.lifecycle.handle(Input::Stored(Ok(())), now);
             }
-            Event::Changed => self.life.handle(Input::Changed, now),
-            Event::Duplicate(peer) => self.life.handle(Input::Duplicate(peer), now),
+            Event::Changed => self.lifecycle.handle(Input::Changed, now),
+            Event::Duplicate(peer) => self.lifecycle.handle(Input::Duplicate(peer), now),
         }
     }
 
     /// Carries out the outputs of both machines.
     pub(super) fn flush(&mut self, kernel: &mut Kernel, drive: &mut Drive) {
-        while let Some(output) = self.life.poll() {
+        while let Some(output) = self.lifecycle.poll() {
             self.idle_ticks = 0;
-            self.serve_life(kernel, drive, output);
+            self.serve_lifecycle(kernel, drive, output);
         }
         while let Some(output) = self.log.as_mut().and_then(|log| log.output()) {
             self.serve_log(kernel, drive, output);
@@ -278,9 +280,10 @@ impl Process {
     fn tick(&mut self, kernel: &mut Kernel) {
         self.show_log(kernel.now);
         let links = self.links.iter().map(|(peer, it)| (*peer, it.id));
-        self.life.handle(Input::Tick(links.collect()), kernel.now);
+        self.lifecycle
+            .handle(Input::Tick(links.collect()), kernel.now);
 
-        let mut pause = kernel.about(self.life.pause());
+        let mut pause = kernel.about(self.lifecycle.pause());
         if self.log.is_none() || self.idle_ticks > 0 {
             pause *= kernel.script.lateness;
         }
@@ -290,7 +293,7 @@ impl Process {
 
     fn show_log(&mut self, now: Instant) {
         if let Some(log) = &self.log {
-            self.life
+            self.lifecycle
                 .handle(Input::Log(Box::new(log.state()), log.key()), now);
         }
     }
@@ -306,22 +309,25 @@ impl Process {
         let Some((address, expected)) = self.inquiries.remove(&inquiry) else {
             return;
         };
-        if matches!(&reply, Reply::Card(card) if expected.is_some_and(|it| it != card.own.node)) {
+        if matches!(&reply, Reply::Announcement(announcement) if expected.is_some_and(|it| it != announcement.own.node))
+        {
             reply = Reply::Failed("it is another node".into());
         }
-        self.life.handle(Input::Reply(address, reply), now);
+        self.lifecycle.handle(Input::Reply(address, reply), now);
     }
 
-    fn serve_life(&mut self, kernel: &mut Kernel, drive: &mut Drive, output: Output) {
+    fn serve_lifecycle(&mut self, kernel: &mut Kernel, drive: &mut Drive, output: Output) {
         match output {
             Output::Ask {
                 address,
                 expected,
-                card,
+                announcement,
             } => {
                 let inquiry = Inquiry(kernel.rng.next_u64());
                 self.inquiries.insert(inquiry, (address.clone(), expected));
-                kernel.effects.push(Effect::Asks(address, inquiry, card));
+                kernel
+                    .effects
+                    .push(Effect::Asks(address, inquiry, announcement));
                 let failure = Reply::Failed("timed out".into());
                 kernel.later(HANDSHAKE, self.pid, Event::Reply(inquiry, failure));
             }
@@ -339,10 +345,10 @@ impl Process {
                 self.peers.remove(&peer);
                 self.close(kernel, peer);
             }
-            Output::Store(card) => {
+            Output::Store(announcement) => {
                 // The file and its directory need a sync each.
                 let time = drive.sync_time(kernel) * 2;
-                kernel.later(time, self.pid, Event::CardStored(card));
+                kernel.later(time, self.pid, Event::AnnouncementStored(announcement));
             }
             Output::Start(voters) => self.start_log(kernel, drive, &voters),
             Output::Change(step) => {
@@ -424,7 +430,8 @@ impl Process {
             }
             LogOutput::Event(LogEvent::Detail(event)) => {
                 self.say(kernel, event.to_string());
-                self.life.handle(Input::Identity(event.clone()), kernel.now);
+                self.lifecycle
+                    .handle(Input::Identity(event.clone()), kernel.now);
                 kernel.effects.push(match event {
                     IdentityEvent::ClusterFounded(key) => Effect::Founds(key),
                     _ => Effect::Warns,

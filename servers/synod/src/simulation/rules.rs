@@ -262,7 +262,7 @@ impl Referee {
     pub(super) fn on_warning(&mut self, kernel: &mut Kernel, site: &Site, process: &Process) {
         self.is_warned = true;
         let is_copy = self.copied.contains(&site.hosts[process.pid.host].number);
-        if process.life.abstains && !is_copy && !self.has_forked {
+        if process.lifecycle.abstains && !is_copy && !self.has_forked {
             kernel.fail(ONLY_COPIES, process.label.clone());
         }
     }
@@ -305,7 +305,10 @@ impl Referee {
             kernel.fail(NOT_MIXED, site.describe());
         } else if self.is_warned {
             kernel.mark("losses reported");
-        } else if site.processes().any(|it| it.life.contacts.is_outside()) {
+        } else if site
+            .processes()
+            .any(|it| it.lifecycle.contacts.is_outside())
+        {
             kernel.mark(
                 "exempt: a loss among restored former members, which report only their removal",
             );

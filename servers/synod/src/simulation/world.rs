@@ -153,7 +153,7 @@ impl World {
         let host = &self.site.hosts[to.host];
         let needs_disk = matches!(
             event,
-            Event::Synced | Event::Load(..) | Event::CardStored(_)
+            Event::Synced | Event::Load(..) | Event::AnnouncementStored(_)
         );
         if host.is_paused || needs_disk && host.drive.hangs || self.site.is_cut(from, to.host) {
             // An inquiry has its own connection, which does not outlast a partition.
@@ -203,8 +203,12 @@ impl World {
         };
         match effect {
             Effect::Dials(peer) => self.dial(pid, peer),
-            Effect::Asks(address, inquiry, card) => match site.listener(&address) {
-                Some(callee) => kernel.send(pid.host, callee.pid, Event::Call(pid, inquiry, card)),
+            Effect::Asks(address, inquiry, announcement) => match site.listener(&address) {
+                Some(callee) => kernel.send(
+                    pid.host,
+                    callee.pid,
+                    Event::Call(pid, inquiry, announcement),
+                ),
                 None => kernel.send(
                     pid.host,
                     pid,

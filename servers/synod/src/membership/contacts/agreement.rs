@@ -11,10 +11,11 @@ impl Contacts {
     pub(crate) fn versions(&self) -> (u32, u32) {
         let members = self.members();
         let known = members.iter().filter_map(|node| self.release(*node));
-        let known = known.fold(self.card.own.release.version, |least, it| {
+        let known = known.fold(self.announcement.own.release.version, |least, it| {
             least.min(it.version)
         });
-        let is_complete = !self.card.view.voters.is_empty() && self.earlier_than(known).is_empty();
+        let is_complete =
+            !self.announcement.view.voters.is_empty() && self.earlier_than(known).is_empty();
         (if is_complete { known } else { 0 }, known)
     }
 
@@ -28,10 +29,14 @@ impl Contacts {
     /// Returns the members that are not known to run the build of this node, with their builds.
     /// Every command asks this, so an empty result does not allocate.
     pub(crate) fn other_builds(&self) -> BTreeMap<NodeId, Option<String>> {
-        let own = &self.card.own;
-        let members = self.card.view.members().chain(self.in_log.members());
+        let own = &self.announcement.own;
+        let members = self
+            .announcement
+            .view
+            .members()
+            .chain(self.in_log.members());
         let others = members.filter(|it| *it != own.node).filter_map(|node| {
-            // A member with a link and without a new card may have restarted with any release.
+            // A member with a link and without a new announcement may have restarted with any release.
             let is_known = |_: &_| self.current.contains_key(&node) || !self.linked.contains(&node);
             let build = self.release(node).filter(is_known).map(Release::build);
             (build != Some(own.release.build())).then(|| (node, build.flatten().cloned()))
@@ -43,13 +48,17 @@ impl Contacts {
     pub(crate) fn without_command(&self, name: &str) -> Option<String> {
         let lacks =
             |commands: &[String]| !commands.is_empty() && !commands.iter().any(|it| it == name);
-        let mut members = self.card.view.members().chain(self.in_log.members());
+        let mut members = self
+            .announcement
+            .view
+            .members()
+            .chain(self.in_log.members());
         let member = members.find(|it| self.release(*it).is_some_and(|it| lacks(it.variants())))?;
         Some(self.label(member))
     }
 
-    /// Returns the label of a peer that has a link and no card, as a node of `4cfb0ae` does, if that `matters`.
-    pub(crate) fn without_card(&self, matters: impl FnOnce() -> bool) -> Option<String> {
+    /// Returns the label of a peer that has a link and no announcement, as a node of `4cfb0ae` does, if that `matters`.
+    pub(crate) fn without_announcement(&self, matters: impl FnOnce() -> bool) -> Option<String> {
         let peer = self
             .linked
             .iter()
@@ -63,7 +72,7 @@ impl Contacts {
 
     /// Returns the latest time that the clocks of a majority of the voters have reached, in ms since the Unix epoch.
     pub(crate) fn agreed_time(&self, now: Instant) -> Option<u64> {
-        let voters = &self.card.view.voters;
+        let voters = &self.announcement.view.voters;
         let clocks = voters.iter().filter_map(|voter| self.clocks.get(voter));
         let present = |(unix_ms, at): &(u64, Instant)| {
             unix_ms.saturating_add(now.since(*at).as_millis() as u64)

@@ -1,5 +1,5 @@
 use super::*;
-use crate::membership::card::is_left_out;
+use crate::membership::announcement::is_left_out;
 
 const NOW: Instant = Instant::START;
 
@@ -12,24 +12,28 @@ fn contact(node: u64, address: &str) -> Contact {
     }
 }
 
-/// Returns the card of a numbered node in a cluster of the voters 1 to 3.
-fn card(own: Contact, key: Option<u64>) -> Card {
+/// Returns the announcement of a numbered node in a cluster of the voters 1 to 3.
+fn announcement(own: Contact, key: Option<u64>) -> Announcement {
     let view = View {
         index: LogIndex(1),
         voters: [1, 2, 3].map(NodeId).into(),
         learners: Vec::new(),
     };
-    Card {
+    Announcement {
         own,
         key,
         view,
-        ..Card::default()
+        ..Announcement::default()
     }
 }
 
 fn node_1() -> Contacts {
     let given = [(NodeId(2), "b:1".into()), (NodeId(3), "tunnel:1".into())];
-    Contacts::new(card(contact(1, "a:1"), Some(7)), given.into(), Names::new())
+    Contacts::new(
+        announcement(contact(1, "a:1"), Some(7)),
+        given.into(),
+        Names::new(),
+    )
 }
 
 fn moved(node: u64, from: &str, to: &str) -> Contact {
@@ -40,10 +44,10 @@ fn moved(node: u64, from: &str, to: &str) -> Contact {
 
 #[test]
 fn a_listed_address_is_kept_until_its_node_has_left_it() {
-    let (mut contacts, mut said) = (node_1(), card(moved(3, "c:1", "c:2"), Some(7)));
+    let (mut contacts, mut said) = (node_1(), announcement(moved(3, "c:1", "c:2"), Some(7)));
     said.others.push(moved(2, "b:1", "b:2"));
     contacts.meet(&said, Source::Call, NOW);
-    contacts.meet(&card(contact(2, "b:1"), Some(7)), Source::Call, NOW);
+    contacts.meet(&announcement(contact(2, "b:1"), Some(7)), Source::Call, NOW);
     assert_eq!(
         Vec::from_iter(contacts.peers().into_values()),
         ["b:2", "tunnel:1"]
@@ -57,20 +61,20 @@ fn a_node_of_another_cluster_changes_nothing() {
         (None, Source::Answer),
         (None, Source::Call),
     ] {
-        let (mut contacts, mut said) = (node_1(), card(moved(2, "b:1", "b:2"), key));
+        let (mut contacts, mut said) = (node_1(), announcement(moved(2, "b:1", "b:2"), key));
         said.view = View {
             index: LogIndex(9),
             voters: vec![NodeId(2)],
             learners: Vec::new(),
         };
         contacts.meet(&said, source, NOW);
-        assert_eq!(contacts.card(), node_1().card());
+        assert_eq!(contacts.announcement(), node_1().announcement());
     }
 }
 
 #[test]
 fn a_node_that_has_lost_its_file_outbids_its_earlier_address() {
-    let (mut contacts, mut said) = (node_1(), card(contact(2, "b:1"), Some(7)));
+    let (mut contacts, mut said) = (node_1(), announcement(contact(2, "b:1"), Some(7)));
     said.others.push(moved(1, "x:1", "y:1"));
     contacts.meet(&said, Source::Answer, NOW);
     let own = &contacts.own().own;
@@ -81,13 +85,13 @@ fn a_node_that_has_lost_its_file_outbids_its_earlier_address() {
 #[test]
 fn the_best_informed_peer_decides_whether_an_empty_node_votes() {
     let said = |has_data, index, voters| {
-        let mut said = card(contact(1, "a:1"), None);
+        let mut said = announcement(contact(1, "a:1"), None);
         said.has_data = has_data;
         said.view.index = LogIndex(index);
         said.view.voters = Vec::from_iter((1..=voters).map(NodeId));
         said
     };
-    for (cards, is_out) in [
+    for (announcements, is_out) in [
         ([said(false, 0, 0), said(true, 0, 0)], false),
         ([said(false, 0, 3), said(false, 0, 0)], true),
         ([said(false, 0, 3), said(true, 0, 0)], true),
@@ -95,14 +99,18 @@ fn the_best_informed_peer_decides_whether_an_empty_node_votes() {
         ([said(true, 0, 3), said(false, 9, 5)], true),
         ([said(true, 9, 3), said(true, 8, 5)], true),
     ] {
-        assert_eq!(is_left_out(NodeId(4), cards.iter()), is_out, "{cards:?}");
-        assert_eq!(is_left_out(NodeId(4), cards.iter().rev()), is_out);
+        assert_eq!(
+            is_left_out(NodeId(4), announcements.iter()),
+            is_out,
+            "{announcements:?}"
+        );
+        assert_eq!(is_left_out(NodeId(4), announcements.iter().rev()), is_out);
     }
 }
 
 #[test]
-fn a_card_keeps_its_bytes_and_refuses_damage_and_control_characters() {
-    let mut said = card(contact(1, "a:1"), Some(7));
+fn an_announcement_keeps_its_bytes_and_refuses_damage_and_control_characters() {
+    let mut said = announcement(contact(1, "a:1"), Some(7));
     said.view.voters.truncate(1);
     let sealed = said.seal();
     let hex = String::from_iter(sealed.iter().map(|byte| format!("{byte:02x}")));
@@ -110,13 +118,13 @@ fn a_card_keeps_its_bytes_and_refuses_damage_and_control_characters() {
         hex,
         "6600000075ecdcf301000000000000000001000000000000000003000000613a310001000000000000000000000000000000000000000000000000000000000001070000000000000000010000000000000001000000010000000000000000000000000000000000000000000000"
     );
-    assert_eq!(Card::open(sealed.clone()), Some(said.clone()));
-    assert!((0..sealed.len()).all(|end| Card::open(sealed.slice(..end)).is_none()));
+    assert_eq!(Announcement::open(sealed.clone()), Some(said.clone()));
+    assert!((0..sealed.len()).all(|end| Announcement::open(sealed.slice(..end)).is_none()));
     said.protocol.0 = Some("zab".into());
     assert_eq!(said.seal()[8..], [&sealed[8..], b"\x03\0\0\0zab"].concat());
-    assert_eq!(Card::open(said.seal()), Some(said.clone()));
+    assert_eq!(Announcement::open(said.seal()), Some(said.clone()));
     said.own.name = Some("a\u{1b}[2J".into());
-    assert_eq!(Card::open(said.seal()), None);
+    assert_eq!(Announcement::open(said.seal()), None);
 }
 
 #[test]
@@ -126,7 +134,7 @@ fn a_named_node_that_lists_itself_as_any_interface_is_reached_at_its_listed_addr
     let mut own = contact(2, "0.0.0.0:1");
     own.name = Some("p2".into());
     contacts.given.clear();
-    contacts.meet(&card(own, Some(7)), Source::Call, NOW);
+    contacts.meet(&announcement(own, Some(7)), Source::Call, NOW);
     assert_eq!(contacts.peers()[&NodeId(2)], "listed:1");
     contacts.listed.clear();
     assert!(!contacts.peers().contains_key(&NodeId(2)));
@@ -134,16 +142,16 @@ fn a_named_node_that_lists_itself_as_any_interface_is_reached_at_its_listed_addr
 
 #[test]
 fn a_waiting_node_tells_others_for_a_while_that_a_cluster_has_called() {
-    let waiting = Card {
+    let waiting = Announcement {
         own: contact(9, "a:1"),
         waits_with: vec!["a".into()],
-        ..Card::default()
+        ..Announcement::default()
     };
     let mut contacts = Contacts::new(waiting, BTreeMap::new(), Names::new());
-    contacts.meet(&card(contact(2, "d:1"), Some(7)), Source::Call, NOW);
-    assert!(contacts.card().sees_cluster);
+    contacts.meet(&announcement(contact(2, "d:1"), Some(7)), Source::Call, NOW);
+    assert!(contacts.announcement().sees_cluster);
     contacts.expire(NOW + RUNNING);
-    assert!(!contacts.card().sees_cluster);
+    assert!(!contacts.announcement().sees_cluster);
 }
 
 #[test]
@@ -153,7 +161,7 @@ fn data_counts_on_an_unlisted_node_that_answers_or_knows_this_one() {
         (Source::Call, 1, true),
         (Source::Call, 9, false),
     ] {
-        let (mut contacts, mut said) = (node_1(), card(contact(4, "d:1"), Some(8)));
+        let (mut contacts, mut said) = (node_1(), announcement(contact(4, "d:1"), Some(8)));
         (said.has_data, said.view.voters) = (true, vec![NodeId(voter)]);
         contacts.meet(&said, source, NOW);
         assert_eq!(contacts.with_data.contains(&NodeId(4)), counts);
@@ -161,19 +169,26 @@ fn data_counts_on_an_unlisted_node_that_answers_or_knows_this_one() {
 }
 
 #[test]
-fn a_linked_peer_counts_as_an_earlier_release_until_its_card_arrives() {
+fn a_linked_peer_counts_as_an_earlier_release_until_its_announcement_arrives() {
     let mut contacts = node_1();
     contacts.linked.push(NodeId(9));
-    assert_eq!(contacts.without_card(|| true).as_deref(), Some("node 9"));
-    assert_eq!(contacts.without_card(|| false), None);
-    contacts.meet(&card(contact(9, "i:1"), Some(7)), Source::Answer, NOW);
-    assert_eq!(contacts.without_card(|| true), None);
+    assert_eq!(
+        contacts.without_announcement(|| true).as_deref(),
+        Some("node 9")
+    );
+    assert_eq!(contacts.without_announcement(|| false), None);
+    contacts.meet(
+        &announcement(contact(9, "i:1"), Some(7)),
+        Source::Answer,
+        NOW,
+    );
+    assert_eq!(contacts.without_announcement(|| true), None);
 }
 
 #[test]
 fn the_agreed_time_needs_a_majority_and_ignores_one_fast_clock() {
     let mut contacts = node_1();
-    contacts.card.view.voters = [1, 2, 3].map(NodeId).into();
+    contacts.announcement.view.voters = [1, 2, 3].map(NodeId).into();
     contacts.read_clock(NodeId(1), 9_000_000, NOW);
     assert_eq!(contacts.agreed_time(NOW), None);
     contacts.read_clock(NodeId(2), 1_000, NOW);
@@ -183,22 +198,29 @@ fn the_agreed_time_needs_a_majority_and_ignores_one_fast_clock() {
 }
 
 #[test]
-fn a_release_counts_from_the_own_card_of_a_peer_without_a_usable_address() {
-    let (mut contacts, mut said) = (node_1(), card(contact(2, "0.0.0.0:1"), Some(7)));
-    contacts.card.view.voters = [1, 2].map(NodeId).into();
+fn a_release_counts_from_the_own_announcement_of_a_peer_without_a_usable_address() {
+    let (mut contacts, mut said) = (node_1(), announcement(contact(2, "0.0.0.0:1"), Some(7)));
+    contacts.announcement.view.voters = [1, 2].map(NodeId).into();
     said.view = View::default();
-    (contacts.card.own.release.version, said.own.release.version) = (2, 1);
+    (
+        contacts.announcement.own.release.version,
+        said.own.release.version,
+    ) = (2, 1);
     assert_eq!(contacts.versions().0, 0);
     contacts.meet(&said, Source::Call, NOW);
     assert_eq!(contacts.versions(), (1, 1));
 }
 
 #[test]
-fn a_late_card_of_a_founder_is_not_a_lost_disk() {
+fn a_late_announcement_of_a_founder_is_not_a_lost_disk() {
     let mut contacts = node_1();
     contacts.observe_links(vec![NodeId(2)]);
-    contacts.meet(&card(contact(2, "b:1"), Some(7)), Source::Answer, NOW);
-    let mut empty = card(contact(2, "b:1"), None);
+    contacts.meet(
+        &announcement(contact(2, "b:1"), Some(7)),
+        Source::Answer,
+        NOW,
+    );
+    let mut empty = announcement(contact(2, "b:1"), None);
     contacts.meet(&empty, Source::Call, NOW);
     assert!(contacts.emptied.is_empty());
 

@@ -13,12 +13,12 @@ enum Bug {
 }
 
 struct Node {
-    card: Card,
+    announcement: Announcement,
     listed: Names,
     founding: Founding,
     /// The addresses that the present survey has not asked, and the answers so far.
     unasked: Vec<String>,
-    answers: BTreeMap<String, Card>,
+    answers: BTreeMap<String, Announcement>,
 }
 
 struct World {
@@ -59,11 +59,11 @@ impl World {
         };
         let waits_with = listed.keys().cloned().collect();
         Node {
-            card: Card {
+            announcement: Announcement {
                 own,
                 waits_with,
                 may_found: true,
-                ..Card::default()
+                ..Announcement::default()
             },
             unasked: listed.values().cloned().collect(),
             listed,
@@ -74,22 +74,26 @@ impl World {
 
     fn empty(&mut self, k: usize) {
         self.nodes[k] = self.empty_node(k, self.nodes[k].listed.len());
-        if self.nodes.iter().all(|node| node.card.is_waiting()) {
+        if self.nodes.iter().all(|node| node.announcement.is_waiting()) {
             self.served = None;
         }
     }
 
     /// Lets a waiting node receive one answer, or end its survey.
     fn step(&mut self, k: usize, rng: &mut Rng) {
-        if !self.nodes[k].card.is_waiting() {
+        if !self.nodes[k].announcement.is_waiting() {
             return;
         }
         let unasked = &mut self.nodes[k].unasked;
         if !unasked.is_empty() {
             let address = unasked.swap_remove(rng.below(unasked.len() as u64) as usize);
-            let mut answer = self.nodes[address.parse::<usize>().unwrap()].card.clone();
+            let mut answer = self.nodes[address.parse::<usize>().unwrap()]
+                .announcement
+                .clone();
             if self.bug == Some(Bug::ListsAreNotCompared) && answer.is_waiting() {
-                answer.waits_with.clone_from(&self.nodes[k].card.waits_with);
+                answer
+                    .waits_with
+                    .clone_from(&self.nodes[k].announcement.waits_with);
             }
             if rng.below(20) > 0 {
                 self.nodes[k].answers.insert(address, answer);
@@ -99,24 +103,32 @@ impl World {
         let node = &mut self.nodes[k];
         let answers = std::mem::take(&mut node.answers);
         node.unasked = node.listed.values().cloned().collect();
-        let mut arrival = node.founding.decide(&node.card, &node.listed, &answers);
+        let mut arrival = node
+            .founding
+            .decide(&node.announcement, &node.listed, &answers);
         if self.bug == Some(Bug::OneSurvey) && arrival == Arrival::Confirm {
-            arrival = node.founding.decide(&node.card, &node.listed, &answers);
+            arrival = node
+                .founding
+                .decide(&node.announcement, &node.listed, &answers);
         }
         if let Arrival::Found(founders) = arrival {
-            node.card.founders = founders;
-            node.card.waits_with.clear();
+            node.announcement.founders = founders;
+            node.announcement.waits_with.clear();
         }
     }
 
     /// Lets each set of founders serve that has a majority. Fails if one serves in the place of another.
     fn serve(&mut self) -> Result<(), &'static str> {
-        for node in self.nodes.iter().filter(|node| !node.card.is_waiting()) {
-            let founders = &node.card.founders;
+        for node in self
+            .nodes
+            .iter()
+            .filter(|node| !node.announcement.is_waiting())
+        {
+            let founders = &node.announcement.founders;
             let voters = self
                 .nodes
                 .iter()
-                .filter(|other| other.card.founders == *founders);
+                .filter(|other| other.announcement.founders == *founders);
             if 2 * voters.count() <= founders.len() {
                 continue;
             }
@@ -139,16 +151,16 @@ fn simulate(seed: u64, bug: Option<Bug>) -> Result<u32, &'static str> {
     for _ in 0..60 {
         let k = rng.below(world.nodes.len() as u64) as usize;
         if rng.below(4) == 0 {
-            let card = &world.nodes[k].card;
-            voted.extend((!card.is_waiting()).then_some(card.own.node));
+            let announcement = &world.nodes[k].announcement;
+            voted.extend((!announcement.is_waiting()).then_some(announcement.own.node));
             world.empty(k);
         }
         for _ in 0..rng.below(14) {
             world.step(k, &mut rng);
             world.serve()?;
         }
-        let card = &world.nodes[k].card;
-        if !card.is_waiting() && voted.contains(&card.own.node) {
+        let announcement = &world.nodes[k].announcement;
+        if !announcement.is_waiting() && voted.contains(&announcement.own.node) {
             return Err("a node votes as its former self");
         }
     }
@@ -181,14 +193,14 @@ fn no_node_founds_while_a_listed_one_has_just_started() {
     let [a, b] = <[Node; 2]>::try_from(World::new(&[2, 2], None).nodes)
         .ok()
         .unwrap();
-    let young = Card {
+    let young = Announcement {
         may_found: false,
-        ..b.card
+        ..b.announcement
     };
     let (mut founding, answers) = (a.founding, [("1".into(), young)].into());
     for _ in 0..2 {
         assert_eq!(
-            founding.decide(&a.card, &a.listed, &answers),
+            founding.decide(&a.announcement, &a.listed, &answers),
             Arrival::Listen
         );
     }
@@ -202,15 +214,17 @@ fn a_node_joins_neither_of_two_clusters_even_if_one_falls_silent() {
     let mut joins = |voters: &[(u64, u64)]| {
         let mut answers = BTreeMap::new();
         for (k, (key, id)) in voters.iter().enumerate() {
-            let mut card = nodes[k].card.clone();
-            card.waits_with.clear();
-            card.key = Some(*key);
-            card.own.node = NodeId(*id);
-            card.view.voters.push(NodeId(*id));
-            card.view.learners.push(own.card.own.node);
-            answers.insert(k.to_string(), card);
+            let mut announcement = nodes[k].announcement.clone();
+            announcement.waits_with.clear();
+            announcement.key = Some(*key);
+            announcement.own.node = NodeId(*id);
+            announcement.view.voters.push(NodeId(*id));
+            announcement.view.learners.push(own.announcement.own.node);
+            answers.insert(k.to_string(), announcement);
         }
-        let arrival = own.founding.decide(&own.card, &own.listed, &answers);
+        let arrival = own
+            .founding
+            .decide(&own.announcement, &own.listed, &answers);
         matches!(arrival, Arrival::Join(_))
     };
     assert!(!joins(&[(7, 2), (8, 3)]));

@@ -55,13 +55,17 @@ impl<L: Log> Joined<L> {
                 start_log((linked.select)(builders)?, &parts)?
             }
         };
-        lock(&peers.life).handle(Input::Log(Box::new(log.status()), None), runtime.now());
+        lock(&peers.lifecycle).handle(Input::Log(Box::new(log.status()), None), runtime.now());
         let (markers, path) = (linked.markers, settings.data.clone());
         runtime.unblock(move || markers.record(&path)).await?;
 
         let (port, client_address) = listen_for_clients(runtime, settings).await?.unzip();
         let clients = port.or_else(|| Some(Box::new(settings.client_network.clone()?)));
-        announce_clients(&mut lock(&peers.life).contacts, settings, client_address);
+        announce_clients(
+            &mut lock(&peers.lifecycle).contacts,
+            settings,
+            client_address,
+        );
         Ok(Self {
             parts,
             peers,

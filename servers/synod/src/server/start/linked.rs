@@ -12,7 +12,7 @@ use super::opened::{Opened, Parts};
 use super::ports::{Protection, listen, listen_for_clients};
 use crate::endpoint::Reachability;
 use crate::error::StartError;
-use crate::membership::{Input, Life};
+use crate::membership::{Input, Lifecycle};
 use crate::server::directory::Markers;
 use crate::server::event::Event;
 use crate::server::in_use::InUse;
@@ -56,7 +56,7 @@ pub(super) struct Peers<L: Machine> {
     pub(super) transport: StreamTransport<L::Message>,
     pub(super) links: Arc<dyn Links>,
     pub(super) reachability: Arc<Reachability>,
-    pub(super) life: Arc<Mutex<Life>>,
+    pub(super) lifecycle: Arc<Mutex<Lifecycle>>,
     pub(super) driver: Driver,
     pub(super) protection: Protection,
 }
@@ -69,7 +69,7 @@ impl<P: LogConfig<Log: Log>> Linked<P> {
     ) -> Result<Self, StartError> {
         let Opened {
             parts,
-            mut life,
+            mut lifecycle,
             builders,
             ..
         } = opened;
@@ -90,19 +90,19 @@ impl<P: LogConfig<Log: Log>> Linked<P> {
         // A trial, so that an occupied port fails the start now. The next phase opens it for good.
         drop(listen_for_clients(runtime, settings).await?);
 
-        let own_address = life.contacts.own().own.address.clone();
-        let known = life.contacts.peers();
+        let own_address = lifecycle.contacts.own().own.address.clone();
+        let known = lifecycle.contacts.peers();
         let reachability = Arc::new(Reachability::new(&known));
         for peer in known.into_keys() {
             reachability.failed(peer, "no answer yet");
         }
         if let Some(log) = &log {
             // Before any peer asks, or a further node could take this one for a founder that waits.
-            life.handle(Input::Log(Box::new(log.status()), None), runtime.now());
+            lifecycle.handle(Input::Log(Box::new(log.status()), None), runtime.now());
         }
-        let life = Arc::new(Mutex::new(life));
+        let lifecycle = Arc::new(Mutex::new(lifecycle));
 
-        let config = transport_config(opened.transport, &parts, &life, &reachability)?;
+        let config = transport_config(opened.transport, &parts, &lifecycle, &reachability)?;
         let address = settings.listen.as_ref().unwrap_or(&own_address);
         let network = match &settings.peer_network {
             Some(network) => Box::new(Arc::clone(network)),
@@ -111,14 +111,14 @@ impl<P: LogConfig<Log: Log>> Linked<P> {
         let (clock, security) = (Arc::new(runtime.clone()), Arc::clone(&protection.peers));
         let (transport, connections) = StreamTransport::new(config, clock, network, security);
         let links: Arc<dyn Links> = Arc::new((transport.clone(), Arc::clone(&reachability)));
-        let driver = Driver::new(&life, &links, runtime, settings, in_use);
+        let driver = Driver::new(&lifecycle, &links, runtime, settings, in_use);
         Ok(Self {
             parts,
             peers: Peers {
                 transport,
                 links,
                 reachability,
-                life,
+                lifecycle,
                 driver,
                 protection,
             },
@@ -142,13 +142,13 @@ pub(super) fn start_log<P: LogConfig>(config: P, parts: &Parts) -> Result<P::Log
 fn transport_config(
     builder: StreamConfigBuilder,
     parts: &Parts,
-    life: &Arc<Mutex<Life>>,
+    lifecycle: &Arc<Mutex<Lifecycle>>,
     reachability: &Arc<Reachability>,
 ) -> Result<StreamConfig, StartError> {
     let responder = Responder {
         engine: Arc::clone(&parts.engine.shared),
         rules: parts.rules.clone(),
-        life: Arc::clone(life),
+        lifecycle: Arc::clone(lifecycle),
         runtime: parts.runtime.clone(),
     };
     let builder = builder.on_inquiry(move |from, request| responder.answer(from, request));
@@ -160,7 +160,7 @@ fn transport_config(
         _ => PROTOCOL_WITH_UPGRADES,
     });
 
-    let note_refusal = lifecycle_driver::note_refusal(Arc::clone(life), parts.runtime.clone());
+    let note_refusal = lifecycle_driver::note_refusal(Arc::clone(lifecycle), parts.runtime.clone());
     let reachability = Arc::clone(reachability);
     let observer = parts.settings.observer();
     let builder = builder.on_event(move |event| {

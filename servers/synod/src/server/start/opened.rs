@@ -16,7 +16,7 @@ use crate::engine::Engine;
 use crate::error::StartError;
 use crate::failure::{EMPTY_STORAGE, LOG_ENDS};
 use crate::files::DataDirectory;
-use crate::membership::{Life, Volume};
+use crate::membership::{Lifecycle, Volume};
 use crate::recovery_order::Step;
 use crate::runtime::{Runtime, fresh_seed};
 use crate::server::builder::{Settings, adjusted};
@@ -28,7 +28,7 @@ use crate::server::recovery;
 /// A server that has read its data, and knows its id. It has no port yet.
 pub(super) struct Opened {
     pub(super) parts: Parts,
-    pub(super) life: Life,
+    pub(super) lifecycle: Lifecycle,
     pub(super) builders: Builders,
     pub(super) transport: StreamConfigBuilder,
     /// The files that tie the directory to its cluster, once the node has joined.
@@ -73,23 +73,27 @@ impl Opened {
             open_log(&runtime, &settings, checked.storage, checked.wrap_storage).await?;
         check_database(&engine, &restored, &settings)?;
         let (book, volume) = read_directory(&runtime, &settings, &restored).await?;
-        let was_member = volume.card.as_ref().is_some_and(|card| card.key.is_some());
+        let was_member = volume
+            .announcement
+            .as_ref()
+            .is_some_and(|announcement| announcement.key.is_some());
         if has_own_storage && was_member && restored.state.is_none() {
             return Err(StartError::directory(&settings.data, EMPTY_STORAGE));
         }
 
-        let life = Life::new(checked.setup, volume, fresh_seed(), runtime.now());
-        let mut life = life.map_err(|why| StartError::directory(&settings.data, why))?;
-        settings.id = life.id();
+        let lifecycle = Lifecycle::new(checked.setup, volume, fresh_seed(), runtime.now());
+        let mut lifecycle = lifecycle.map_err(|why| StartError::directory(&settings.data, why))?;
+        settings.id = lifecycle.id();
         // Read once, so that a later jump of the clock cannot move the time of a cluster with one voter.
-        life.contacts
+        lifecycle
+            .contacts
             .read_clock(settings.id, unix_ms(SystemTime::now()), runtime.now());
 
         let path = settings.data.clone();
         let engine = runtime.unblock(move || keep_origin(engine, &path)).await?;
         let transport = StreamConfig::builder(settings.id, settings.cluster.id);
         Ok(Self {
-            life,
+            lifecycle,
             builders: builders.for_node(settings.id, &[]),
             transport: adjusted(transport, checked.adjust_transport),
             markers: Markers::new(&settings.cluster, has_own_storage),

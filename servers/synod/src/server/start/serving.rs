@@ -50,7 +50,7 @@ pub(super) async fn serve<L: Log>(joined: Joined<L>, in_use: &InUse, ended: Rele
     let replay = Arc::clone(&shared);
     let node = node.postpone_snapshots_while(move || replay.is_replaying());
     let observer = lifecycle_driver::note_identity(
-        Arc::clone(&peers.life),
+        Arc::clone(&peers.lifecycle),
         runtime.clone(),
         settings.observer(),
     );
@@ -63,7 +63,7 @@ pub(super) async fn serve<L: Log>(joined: Joined<L>, in_use: &InUse, ended: Rele
         time_deadline: OnceLock::new(),
         has_time: restored.state.is_none().into(),
         engine: shared,
-        life: peers.life,
+        lifecycle: peers.lifecycle,
         node: handle,
         runtime: runtime.clone(),
     };
@@ -126,10 +126,10 @@ fn endpoint(
         readiness: Readiness::new(
             node.clone(),
             runtime.clone(),
-            Arc::clone(&gate.life),
+            Arc::clone(&gate.lifecycle),
             Arc::clone(&gate.engine),
         ),
-        life: Arc::clone(&gate.life),
+        lifecycle: Arc::clone(&gate.lifecycle),
         runtime: runtime.clone(),
         protocol: settings.protocol.as_str(),
         book: Arc::new(book),

@@ -103,7 +103,7 @@ impl Operator {
         let old = View::of(&status).members().find(is_former);
 
         if old.is_some() || new.is_some_and(|it| !status.voters.contains(&it)) {
-            let roster = leader.life.contacts.roster();
+            let roster = leader.lifecycle.contacts.roster();
             let is_known = new.is_none_or(|new| roster.iter().any(|it| it.node == new));
             let host = leader.pid.host;
             self.tell_address(node);
@@ -135,7 +135,7 @@ impl Operator {
             self.world.with(other.host, |process, _, drive| {
                 if process.id() != id && drive.image.addresses.get(&id) != Some(&address) {
                     drive.image.addresses.insert(id, address.clone());
-                    process.life.contacts.give(id, address.clone());
+                    process.lifecycle.contacts.give(id, address.clone());
                 }
             });
         }
@@ -147,7 +147,7 @@ impl Operator {
             self.world.with(node.host, |process, _, drive| {
                 for id in numbers.iter().copied().map(NodeId) {
                     drive.image.addresses.remove(&id);
-                    process.life.contacts.withdraw(id);
+                    process.lifecycle.contacts.withdraw(id);
                 }
             });
         }
@@ -265,11 +265,11 @@ impl Operator {
                 .filter(|it| site.process(it.remote).is_some());
             let image = &site.hosts[node.host].drive.image;
             node.order.is_none()
-                && !process.life.abstains
+                && !process.lifecycle.abstains
                 && image.regrow.is_none()
                 && links.count() + 1 == ids.len()
                 && image
-                    .card
+                    .announcement
                     .as_ref()
                     .is_some_and(|it| it.key.is_some() && is_right(&it.view))
                 && process
@@ -376,7 +376,7 @@ impl Operator {
                 .iter()
                 .chain(&log.learners)
                 .any(|it| *it == log.node)
-                && image.card.iter().all(|it| it.view.has(log.node));
+                && image.announcement.iter().all(|it| it.view.has(log.node));
             (is_member && log.rank.1.0 > 0).then_some((log.rank, node, log.voters))
         });
         let best = ranks.max();
@@ -401,7 +401,7 @@ impl Operator {
         let order = |it: &Self| {
             let process = it.world.site.on(host).ok_or("the survivor has stopped")?;
             let status = process.status().ok_or("the survivor waits")?;
-            Ok::<_, String>((process.id(), process.life.recovery(&status)?))
+            Ok::<_, String>((process.id(), process.lifecycle.recovery(&status)?))
         };
         self.wait(MEETING, |it| order(it).is_ok());
         let (id, emptied) = match order(self) {
@@ -434,7 +434,7 @@ impl Operator {
         for node in 0..self.nodes.len() {
             let host = self.host(node);
             let mut image = Image {
-                card: Some(host.setup(&script).restored_card()),
+                announcement: Some(host.setup(&script).restored_announcement()),
                 ..Image::default()
             };
             image.rebuild(

@@ -15,7 +15,7 @@ const BUILD: &str = "#build ";
 /// The question and the answer of every inquiry, and the content of the file `members`. A later version may add
 /// fields at the end.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
-pub(crate) struct Card {
+pub(crate) struct Announcement {
     pub(crate) own: Contact,
     /// The names of the founders, while this named node has not started its log.
     pub(crate) waits_with: Vec<String>,
@@ -38,7 +38,7 @@ pub(crate) struct Card {
     pub(crate) protocol: ProtocolName,
 }
 
-/// The protocol of a node's log. The cards of `d84831b1` end before it.
+/// The protocol of a node's log. The announcements of `d84831b1` end before it.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub(crate) struct ProtocolName(pub(crate) Option<String>);
 
@@ -74,20 +74,24 @@ pub(crate) struct View {
     pub(crate) learners: Vec<NodeId>,
 }
 
-impl Card {
-    /// Returns the card in a frame, which has a version and a checksum.
+impl Announcement {
+    /// Returns the announcement in a frame, which has a version and a checksum.
     pub(crate) fn seal(&self) -> Bytes {
         let mut out = BytesMut::new();
         write_frame(GroupId(0), &mut out, |out| self.encode(out));
         out.freeze()
     }
 
-    /// Reads a sealed card. Returns `None` if it is damaged, or has a text that is unfit to dial or to print.
+    /// Reads a sealed announcement. Returns `None` if it is damaged, or has a text that is unfit to dial or to print.
     pub(crate) fn open(mut bytes: Bytes) -> Option<Self> {
         let limit = bytes.len();
-        let card = Self::decode(&mut read_frame(&mut bytes, limit).ok()?.1).ok()?;
-        let is_valid = card.others.iter().chain([&card.own]).all(Contact::is_valid);
-        is_valid.then_some(card)
+        let announcement = Self::decode(&mut read_frame(&mut bytes, limit).ok()?.1).ok()?;
+        let is_valid = announcement
+            .others
+            .iter()
+            .chain([&announcement.own])
+            .all(Contact::is_valid);
+        is_valid.then_some(announcement)
     }
 
     pub(crate) const fn is_waiting(&self) -> bool {
@@ -99,7 +103,7 @@ impl Card {
         self.own.name.iter().any(|it| self.waits_with.contains(it))
     }
 
-    /// Returns the part of this card whose change peers and the file must learn.
+    /// Returns the part of this announcement whose change peers and the file must learn.
     pub(super) fn news(&self) -> Self {
         let mut news = self.clone();
         news.view.index = LogIndex::START;
@@ -192,16 +196,25 @@ impl View {
     }
 }
 
-/// Returns whether the cards of its peers show that an empty `node` is not a voter.
+/// Returns whether the announcements of its peers show that an empty `node` is not a voter.
 ///
-/// A card without data counts, too: `has_data` lags the log, and a peer keeps the voters with which
+/// An announcement without data counts, too: `has_data` lags the log, and a peer keeps the voters with which
 /// it has started. A node that starts with other voters can never follow Multi-Paxos.
-pub(crate) fn is_left_out<'a>(node: NodeId, cards: impl Iterator<Item = &'a Card>) -> bool {
-    let votes = |card: &Card| card.view.voters.contains(&node);
-    let started = cards.filter(|card| !card.view.voters.is_empty());
+pub(crate) fn is_left_out<'a>(
+    node: NodeId,
+    announcements: impl Iterator<Item = &'a Announcement>,
+) -> bool {
+    let votes = |announcement: &Announcement| announcement.view.voters.contains(&node);
+    let started = announcements.filter(|announcement| !announcement.view.voters.is_empty());
     // If founders disagree, one wrong list must not turn the other founders into joining nodes.
-    let best = started.max_by_key(|card| (card.has_data, card.view.index, votes(card)));
-    best.is_some_and(|card| !votes(card))
+    let best = started.max_by_key(|announcement| {
+        (
+            announcement.has_data,
+            announcement.view.index,
+            votes(announcement),
+        )
+    });
+    best.is_some_and(|announcement| !votes(announcement))
 }
 
 fn is_unspecified(address: &str) -> bool {
@@ -223,7 +236,7 @@ impl Decode for ProtocolName {
 }
 
 synod_core::codec! {
-    struct Card {
+    struct Announcement {
         own, waits_with, sees_cluster, may_found, founders, key, has_data, view, others, unix_ms,
         protocol,
     };

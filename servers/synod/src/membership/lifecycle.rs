@@ -15,7 +15,7 @@ use super::founding::Founding;
 use super::gossip::Gossip;
 use super::reports::Reports;
 use super::succession::{self, Succession};
-use super::{Card, Contacts, Input, Output, Reply, Report, Setup, Stop, Volume};
+use super::{Announcement, Contacts, Input, Output, Reply, Report, Setup, Stop, Volume};
 
 /// The time between two ticks of a running node.
 const TICK: Duration = Duration::from_millis(100);
@@ -30,7 +30,7 @@ const LED: Duration = Duration::from_secs(10);
 const HUNG: Duration = Duration::from_secs(15);
 
 /// The machine that decides who a node is, and with whom it runs, from one start to its end.
-pub(crate) struct Life {
+pub(crate) struct Lifecycle {
     pub(crate) contacts: Contacts,
     /// Whether the log is an older copy that has not caught up.
     pub(crate) abstains: bool,
@@ -55,7 +55,7 @@ pub(crate) struct Life {
     /// The peers that follow another process with this id, with the age at their first refusal.
     refused_by: BTreeMap<NodeId, Duration>,
     /// The news in the file `members`, after the write under way.
-    stored: Option<Card>,
+    stored: Option<Announcement>,
     /// The age at which the write under way began.
     storing_since: Option<Duration>,
     outputs: VecDeque<Output>,
@@ -77,7 +77,7 @@ enum Phase {
     Stopped,
 }
 
-impl Life {
+impl Lifecycle {
     /// Returns the machine for one start, or the reason why the node cannot use the volume.
     pub(crate) fn new(
         setup: Setup,
@@ -86,10 +86,10 @@ impl Life {
         now: Instant,
     ) -> Result<Self, String> {
         let contacts = setup.first_contacts(&volume, seed)?;
-        let stored = setup.valid_card(&volume);
-        let card = contacts.card();
+        let stored = setup.valid_announcement(&volume);
+        let announcement = contacts.announcement();
         let former =
-            stored.filter(|it| it.own.is_reachable() && it.own.address != card.own.address);
+            stored.filter(|it| it.own.is_reachable() && it.own.address != announcement.own.address);
 
         let mut outputs = VecDeque::new();
         let phase = if volume.log.is_none() && !setup.joins {
@@ -97,8 +97,8 @@ impl Life {
         } else if let Some(former) = former {
             outputs.push_back(Output::Ask {
                 address: former.own.address.clone(),
-                expected: Some(card.own.node),
-                card: Box::new(card),
+                expected: Some(announcement.own.node),
+                announcement: Box::new(announcement),
             });
             Phase::Moved
         } else {
@@ -107,7 +107,7 @@ impl Life {
 
         Ok(Self {
             has_new_id: contacts.own().is_waiting() && stored.is_none(),
-            stored: stored.map(Card::news),
+            stored: stored.map(Announcement::news),
             succession: Succession::new(setup.replaces_lost, volume.regrow),
             contacts,
             abstains: false,
@@ -173,8 +173,8 @@ impl Life {
         }
     }
 
-    /// Learns from the card of a caller, and returns the card of this node.
-    pub(crate) fn answer(&mut self, call: &Card, now: Instant) -> Card {
+    /// Learns from the announcement of a caller, and returns the announcement of this node.
+    pub(crate) fn answer(&mut self, call: &Announcement, now: Instant) -> Announcement {
         if self.contacts.is_contested(&call.own) {
             // The caller is a clone only for as long as the original answers.
             let address = self.contacts.address(call.own.node);
@@ -182,7 +182,7 @@ impl Life {
         } else if call.has_data || self.contacts.own().other_protocol(call).is_none() {
             self.contacts.meet(call, Source::Call, now);
         }
-        self.contacts.card()
+        self.contacts.announcement()
     }
 
     pub(crate) fn poll(&mut self) -> Option<Output> {
@@ -211,17 +211,20 @@ impl Life {
 
     fn on_reply(&mut self, address: &str, mut reply: Reply, now: Instant) {
         let own = self.contacts.own();
-        if let Reply::Card(card) = &reply {
-            if card.own.node == self.id() {
+        if let Reply::Announcement(announcement) = &reply {
+            if announcement.own.node == self.id() {
                 // The former address may also lead to this process, or to another cluster.
-                if card.own.address != own.own.address && card.key == own.key {
+                if announcement.own.address != own.own.address && announcement.key == own.key {
                     return self.on_twin(address, now);
                 }
                 reply = Reply::Failed("it has the id of this node".into());
-            } else if let Some(why) = own.other_protocol(card) {
+            } else if let Some(why) = own.other_protocol(announcement) {
                 // A node that has started is not stopped by an empty one.
-                let has_started = !card.view.voters.is_empty() && !card.is_waiting();
-                if !own.has_data && (card.has_data || has_started && self.phase == Phase::Waiting) {
+                let has_started =
+                    !announcement.view.voters.is_empty() && !announcement.is_waiting();
+                if !own.has_data
+                    && (announcement.has_data || has_started && self.phase == Phase::Waiting)
+                {
                     return self.stop(Stop::Protocol(format!("at {address}, {why}")));
                 }
                 reply = Reply::Failed(why);
@@ -261,10 +264,11 @@ impl Life {
     /// meet the clone first, so one refusal does not decide that.
     fn on_duplicate(&mut self, peer: NodeId) {
         // A wrong address may lead to another cluster with the same ids. The peer refuses again
-        // after its card has arrived.
+        // after its announcement has arrived.
         let own = self.contacts.own();
         let reply = self.dialled.get(&peer).and_then(|it| self.gossip.reply(it));
-        let has_our_key = matches!(reply, Some(Reply::Card(card)) if card.key == own.key);
+        let has_our_key =
+            matches!(reply, Some(Reply::Announcement(announcement)) if announcement.key == own.key);
         if !has_our_key && (own.key.is_some() || own.own.name.is_none()) {
             return;
         }
@@ -315,9 +319,9 @@ impl Life {
     fn maintain(&mut self) {
         self.connect();
 
-        let card = self.contacts.card();
-        if self.storing_since.is_none() && self.stored != Some(card.news()) {
-            self.store(card);
+        let announcement = self.contacts.announcement();
+        if self.storing_since.is_none() && self.stored != Some(announcement.news()) {
+            self.store(announcement);
         }
 
         let mut conditions = self
@@ -348,10 +352,11 @@ impl Life {
         }
     }
 
-    fn store(&mut self, card: Card) {
+    fn store(&mut self, announcement: Announcement) {
         self.storing_since = Some(self.age);
-        self.stored = Some(card.news());
-        self.outputs.push_back(Output::Store(Box::new(card)));
+        self.stored = Some(announcement.news());
+        self.outputs
+            .push_back(Output::Store(Box::new(announcement)));
     }
 
     /// Reports each of the present conditions, unless it held at the last call.

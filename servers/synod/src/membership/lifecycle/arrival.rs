@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use synod_core::{Instant, NodeId};
 
-use super::{LISTEN, Life, Phase};
-use crate::membership::card::is_left_out;
+use super::{LISTEN, Lifecycle, Phase};
+use crate::membership::announcement::is_left_out;
 use crate::membership::founding::Arrival;
-use crate::membership::{Card, Peers, Reply, Report, Stop};
+use crate::membership::{Announcement, Peers, Reply, Report, Stop};
 
 /// How long a numbered node waits for the replies of all peers.
 const SURVEY: Duration = Duration::from_secs(1);
@@ -16,7 +16,7 @@ const SURVEY: Duration = Duration::from_secs(1);
 /// How long a founder may be without data before it says why.
 const FOUNDING: Duration = Duration::from_secs(10);
 
-impl Life {
+impl Lifecycle {
     /// Ends the wait of an empty node, if the replies allow that.
     pub(super) fn arrive(&mut self, now: Instant) {
         match &self.setup.peers {
@@ -31,10 +31,10 @@ impl Life {
     pub(super) fn may_link(&self, peer: NodeId, address: &str) -> bool {
         let with_data = &self.contacts.with_data;
         // A node of `4cfb0ae` cannot say whether it has data.
-        let has_no_cards = matches!(self.gossip.reply(address), Some(Reply::Closed));
+        let has_no_announcements = matches!(self.gossip.reply(address), Some(Reply::Closed));
         !self.may_have_lost_data()
             || with_data.contains(&peer)
-            || has_no_cards && self.setup.name().is_none()
+            || has_no_announcements && self.setup.name().is_none()
             || with_data.is_empty() && self.silent_peer().is_none()
     }
 
@@ -58,10 +58,10 @@ impl Life {
     fn arrive_named(&mut self, now: Instant) {
         let (answers, failures) = self.gossip.survey();
         let own = self.contacts.own().clone();
-        if !self.has_new_id && answers.values().any(|card| card.has_data) {
+        if !self.has_new_id && answers.values().any(|announcement| announcement.has_data) {
             // The volume may be a copy from before this id has voted.
             self.phase = Phase::Withdrawing;
-            return self.store(Card {
+            return self.store(Announcement {
                 may_found: false,
                 ..own
             });
@@ -85,9 +85,11 @@ impl Life {
 
         // The id must be durable before a peer makes it that of a founder. It is stored no earlier,
         // so that a copy of a waiting volume is as good as an empty one.
-        let has_offered = |card: &Card| card.may_found && card.is_listed_founder();
+        let has_offered = |announcement: &Announcement| {
+            announcement.may_found && announcement.is_listed_founder()
+        };
         let are_all_present = arrival == Arrival::Listen
-            || answers.values().any(has_offered) && answers.values().all(Card::is_waiting);
+            || answers.values().any(has_offered) && answers.values().all(Announcement::is_waiting);
         #[cfg(test)]
         let are_all_present =
             are_all_present || self.contacts.bug == Some(crate::membership::Bug::FoundsAgain);
@@ -98,20 +100,27 @@ impl Life {
             self.contacts.allow_founding();
         } else if are_all_present {
             self.phase = Phase::Offering;
-            self.store(Card {
+            self.store(Announcement {
                 may_found: true,
                 ..own
             });
         }
     }
 
-    fn enter(&mut self, founders: &[NodeId], answers: &BTreeMap<String, Card>, now: Instant) {
+    fn enter(
+        &mut self,
+        founders: &[NodeId],
+        answers: &BTreeMap<String, Announcement>,
+        now: Instant,
+    ) {
         let id = self.id();
-        let is_kin = |card: &&Card| founders.contains(&card.own.node) || card.view.has(id);
-        let cards = answers.values().filter(is_kin);
-        self.contacts.enter(founders.to_vec(), cards, now);
+        let is_kin = |announcement: &&Announcement| {
+            founders.contains(&announcement.own.node) || announcement.view.has(id)
+        };
+        let announcements = answers.values().filter(is_kin);
+        self.contacts.enter(founders.to_vec(), announcements, now);
         // A founder that restarts must still name the others, which may have missed the founding.
-        self.store(self.contacts.card());
+        self.store(self.contacts.announcement());
     }
 
     /// Waits until a peer has data, or the node with the lowest id has answered. Otherwise two new
@@ -122,7 +131,7 @@ impl Life {
         let first = list.first_key_value().filter(|it| *it.0 != self.id());
         let absent = first.filter(|(first, address)| !self.look_for_founder(**first, address));
 
-        let has_data = answers.values().any(|card| card.has_data);
+        let has_data = answers.values().any(|announcement| announcement.has_data);
         let has_asked_all = self.age >= SURVEY || self.gossip.is_complete(&self.contacts);
         if !(has_data || is_late || absent.is_none() && has_asked_all) {
             return;
@@ -146,7 +155,7 @@ impl Life {
         // A node of `4cfb0ae` shows itself by a link, and so does one that this node cannot dial.
         // An inquiry from before the link proves neither: the node may have started since.
         match self.gossip.reply(address) {
-            Some(Reply::Card(_)) => return true,
+            Some(Reply::Announcement(_)) => return true,
             Some(Reply::Failed(_)) | None if self.age < SURVEY => {}
             Some(Reply::Closed | Reply::Failed(_)) | None => self.link(first, address.into()),
         }
@@ -163,18 +172,23 @@ impl Life {
         let is_named = self.setup.name().is_some();
         let mut peers = self.contacts.peers();
         peers.retain(|_, address| match self.gossip.reply(address) {
-            Some(Reply::Card(_)) => false,
+            Some(Reply::Announcement(_)) => false,
             Some(Reply::Closed) => is_named,
             // The peer may be able to call, although it cannot be called.
             Some(Reply::Failed(_)) => is_named || self.age < LISTEN,
             None => true,
         });
 
-        // A card from the founding has no contacts, so a founder may be at any listed address.
+        // An announcement from the founding has no contacts, so a founder may be at any listed address.
         let own = &self.contacts.own().own.address;
         let mut listed = self.contacts.listed.values().filter(|it| *it != own);
-        let lacks_card = listed.any(|it| !matches!(self.gossip.reply(it), Some(Reply::Card(_))));
-        let unknown = self.contacts.missing().into_iter().filter(|_| lacks_card);
+        let lacks_announcement =
+            listed.any(|it| !matches!(self.gossip.reply(it), Some(Reply::Announcement(_))));
+        let unknown = self
+            .contacts
+            .missing()
+            .into_iter()
+            .filter(|_| lacks_announcement);
         peers.into_keys().chain(unknown).next()
     }
 
