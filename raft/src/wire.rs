@@ -217,13 +217,15 @@ impl From<Extension> for Body {
     }
 }
 
-/// Shows the decoded message, so that traces have its real name.
+/// Begins with the decoded message, so that traces show its real name.
 impl fmt::Debug for Message {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Message")
-            .field("generation", &self.generation)
-            .field("term", &self.term)
-            .field("body", &self.body.clone().decode())
-            .finish()
+        let Self {
+            generation,
+            term,
+            body,
+        } = self;
+        let content = body.clone().decode();
+        write!(f, "{content:?} in {term:?}, from {generation:?}")
     }
 }

@@ -7,6 +7,7 @@ use synod_testkit::cluster::{i, n};
 use synod_testkit::formats::{self, assert_golden, bytes_of};
 
 use super::super::golden::{FORWARD_TAG, MEMBERSHIP, PROTOCOL, STATE};
+use super::rig::{led, message_of};
 use super::subject::{Body, Config, Log, Membership};
 
 #[test]
@@ -20,6 +21,19 @@ fn later_messages_have_the_form_of_forwarded_proposals() {
     assert_golden(&report, &bytes);
     assert_eq!(report.to_applied_report(), Some(i(9)));
     assert_eq!(report.since_protocol(), 3);
+}
+
+#[test]
+fn later_messages_show_their_own_names() {
+    let cluster = led(3);
+    let (said, _) = formats::introduction();
+    for (body, name) in [
+        (Body::introduction(&said), "Introduction {"),
+        (Body::applied_report(i(9)), "Applied(i9)"),
+    ] {
+        let text = format!("{:?}", message_of(&cluster, 1, body));
+        assert!(text.starts_with(name), "{text}");
+    }
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use synod_core::Instant;
 use synod_core::machine::StorageId;
-use synod_raft::{Config, Message, Raft, Term};
+use synod_raft::{Body, Config, Extension, Message, Raft, Term};
 use synod_testkit::cluster::n;
 use synod_testkit::formats::{self, assert_golden, assert_table};
 
@@ -54,6 +54,21 @@ fn messages_have_their_golden_bytes() {
             body,
         };
         assert_golden(&message, &format!("#1 #2 {bytes}"));
+    }
+}
+
+#[test]
+fn a_message_shows_its_real_name() {
+    for (body, text) in [
+        (Body::TIMEOUT_NOW, "TimeoutNow in T2, from gen1"),
+        (Extension::Wake.into(), "Extension(Wake) in T2, from gen1"),
+    ] {
+        let message = Message {
+            generation: StorageId(1),
+            term: Term(2),
+            body,
+        };
+        assert_eq!(format!("{message:?}"), text);
     }
 }
 

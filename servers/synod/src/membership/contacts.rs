@@ -49,8 +49,8 @@ pub(crate) struct Contacts {
     trusted: Option<u64>,
     /// A reading of each member's clock, in ms since the Unix epoch, and its time on this node.
     clocks: BTreeMap<NodeId, (u64, Instant)>,
-    /// The releases in the announcements that peers have sent since their links were last down. A contact may be from before a
-    /// downgrade, and a node that lists itself as `0.0.0.0` has none.
+    /// The releases in the announcements that peers have sent since their links were last down. A contact may be
+    /// from before a downgrade, and a node that lists itself as `0.0.0.0` has none.
     current: BTreeMap<NodeId, Release>,
     #[cfg(test)]
     pub(super) bug: Option<Bug>,

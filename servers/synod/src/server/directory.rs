@@ -1,4 +1,5 @@
-//! The data directory: the write-ahead log, and the name of the cluster and the announcement of the node beside it. All functions block.
+//! The data directory: the write-ahead log, and the name of the cluster and the announcement of
+//! the node beside it. All functions block.
 
 use std::fs;
 use std::io;
