@@ -213,7 +213,7 @@ impl Election {
         }
     }
 
-    /// Notes that a voter has promised a ballot above this node's.
+    /// Notes that a peer has promised a ballot above this node's.
     pub(crate) fn outbid(&mut self, by: Ballot) {
         self.floor = self.floor.max(by);
     }
@@ -286,28 +286,30 @@ impl Election {
                 .iter()
                 .any(|answer| answer.ballot == self.follows && answer.content)
         };
-        if self.content && phase == Phase::Two {
+        let connected = with_me(&mut self.answers.iter().map(|answer| answer.from));
+        // A leader that reaches no quorum of phase 2 could choose nothing, and would keep others from leading that
+        // can.
+        let able = phases.phase1().is_quorum(connected) && phases.phase2().is_quorum(connected);
+        // Without a quorum of phase 1, a leader that gave up its ballot would get no other one.
+        if self.content && phase == Phase::Two && able {
             // A voter that has promised a ballot without a leader takes part in no lower ballot. To have its vote
             // again, the leader must prepare a ballot above that one.
             let stranded = self.answers.iter().filter(|answer| !answer.content);
-            let above = stranded.map(|answer| answer.follows).max();
+            let promises = stranded.map(|answer| answer.follows);
+            let above = promises.filter(|it| it.round < Ballot::LAST_ROUND).max();
             if let Some(above) = above.filter(|above| *above > self.ballot) {
                 self.outbid(above);
                 return true;
             }
             // A learner may follow a later leader. It does not if a quorum has followed this node after its refusal.
-            if self
+            let was_refused = self
                 .refused_by_learner
-                .is_some_and(|round| round < self.round)
-            {
+                .is_some_and(|round| round < self.round);
+            if was_refused && self.follows == self.ballot {
                 return true;
             }
         }
         let alone = self.answers.iter().all(|answer| !answer.content);
-        let connected = with_me(&mut self.answers.iter().map(|answer| answer.from));
-        // A leader that reaches no quorum of phase 2 could choose nothing, and would keep others from leading that
-        // can.
-        let able = phases.phase1().is_quorum(connected) && phases.phase2().is_quorum(connected);
         !self.content && alone && able
     }
 

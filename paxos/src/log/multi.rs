@@ -26,8 +26,8 @@ use super::{Config, Epoch, Event, Message, RestoreError, delivery, restore};
 
 mod change;
 mod dispatch;
-mod epoch;
 mod offers;
+mod receive;
 mod roles;
 
 pub(crate) use change::DeferredChange;
@@ -319,9 +319,9 @@ impl Machine for MultiPaxos {
         // A match of all messages is an indirect jump. For the two of normal operation, the
         // compiler reduces it to a comparison here.
         if envelope.message.body.is_frequent() {
-            self.receive(envelope.from, envelope.message);
+            receive::receive(self, envelope.from, envelope.message);
         } else {
-            self.receive_out_of_line(envelope.from, envelope.message);
+            receive::receive_out_of_line(self, envelope.from, envelope.message);
         }
     }
 

@@ -6,99 +6,31 @@ use bytes::Bytes;
 use synod_core::machine::{Ticket, TicketRange};
 use synod_core::replicated_log::{Entries, SnapshotId};
 use synod_core::replication::{
-    Decoded, ForwardOutcome, ForwardRefusal, Identified as _, LocalLog as _, ReplicaMessage,
-    ReplicaNode as _, Round, ServingNode as _, StandingNode as _,
+    ForwardOutcome, ForwardRefusal, Identified as _, LocalLog as _, Round, ServingNode as _,
+    StandingNode as _,
 };
 use synod_core::{LogIndex, NodeId};
 
-use super::epoch::Audience;
 use super::{MultiPaxos, Role};
 use crate::Ballot;
 use crate::log::catch_up::on_snapshot_chunk;
 use crate::log::elect::Answer;
 use crate::log::forward::on_proposed;
 use crate::log::message::{Accept, Content, SlotRange, SnapshotChunk};
-use crate::log::node::Node;
 use crate::log::planted::planted;
 use crate::log::voter::{count_votes, on_offer};
-use crate::log::{Epoch, Message, SlotSet, Votes, fetch, quorum_read};
+use crate::log::{Epoch, SlotSet, Votes, fetch, quorum_read};
 
 impl MultiPaxos {
-    #[inline(never)]
-    pub(super) fn receive_out_of_line(&mut self, from: NodeId, message: Message) {
-        self.receive(from, message);
-    }
-
-    /// Decodes a message, checks it and the storage of its sender, and handles it.
-    #[inline(always)]
-    pub(super) fn receive(&mut self, from: NodeId, message: Message) {
-        let Message {
-            generation,
-            ballot,
-            epoch,
-            body,
-        } = message;
-        let content = match body.decode() {
-            Decoded::Protocol(content) if content.is_plausible(ballot, epoch) => content,
-            Decoded::Replica(message) => return self.on_replica_message(from, message),
-            Decoded::Protocol(_) | Decoded::Unreadable => return self.node.replica.drop_message(),
-        };
-
-        // An older copy may fetch chosen entries from any node.
-        let is_answered = !matches!(
-            content,
-            Content::WrongStorage { .. } | Content::Fetched(_) | Content::Snapshot(_)
-        );
-        let refusal =
-            |node: &Node, known| is_answered.then(|| node.message(Content::WrongStorage { known }));
-        if !self.node.admits(from, generation, refusal) {
-            return;
-        }
-        self.restart_replaced_peer();
-
-        if self.is_of_epoch(from, epoch, &content) {
-            // The two messages of normal operation are handled here, which saves a copy.
-            match content {
-                Content::Accept(accept) => self.on_accept(from, ballot, accept),
-                Content::Accepted { held, round } => self.on_accepted(from, ballot, &held, round),
-                content => self.on_message(from, ballot, epoch, content),
-            }
-        }
-        self.follow_configuration();
-    }
-
-    /// Returns whether a message counts here, by its epoch. A node sends chosen entries to members of earlier epochs,
-    /// and fetches them from members of later ones. It ignores everything else from them, and they repeat their
-    /// requests.
-    #[inline(always)]
-    fn is_of_epoch(&mut self, from: NodeId, there: Epoch, content: &Content) -> bool {
-        let here = self.node.epoch();
-        if there == here {
-            let counts =
-                !self.node.has_other_storage() || Audience::of(content) == Audience::Everyone;
-            if !counts {
-                self.node.replica.drop_message();
-            }
-            return counts;
-        }
-        synod_core::machine::cold_path();
-        let audience = Audience::of(content);
-        if there > here {
-            self.on_later_epoch(from, there);
-            let breach =
-                planted!(self.node, AcceptsUnchosenStop) && matches!(content, Content::Accept(_));
-            return audience == Audience::Everyone || breach;
-        }
-        if audience == Audience::MembersAsked {
-            // Safe before any write: the answer says only that this epoch has begun, and its stop-sign is chosen.
-            self.node.send_now(from, Content::Nack);
-        }
-        audience == Audience::Everyone
-    }
-
     /// Handles a message that counts in this epoch.
     #[inline(never)]
-    fn on_message(&mut self, from: NodeId, ballot: Ballot, epoch: Epoch, content: Content) {
+    pub(super) fn on_message(
+        &mut self,
+        from: NodeId,
+        ballot: Ballot,
+        epoch: Epoch,
+        content: Content,
+    ) {
         let node = &mut self.node;
         match content {
             Content::HeartbeatRequest { round } => {
@@ -212,26 +144,9 @@ impl MultiPaxos {
         }
     }
 
-    /// Handles a message about the storage or the state machine of a peer.
-    #[inline(never)]
-    fn on_replica_message(&mut self, from: NodeId, message: ReplicaMessage) {
-        match message {
-            ReplicaMessage::Introduction(said) => {
-                self.node.on_introduction(from, &said);
-                self.restart_replaced_peer();
-            }
-            ReplicaMessage::Applied(index) => self.node.replica.reports.record(from, index),
-            ReplicaMessage::Standing(commands) => {
-                self.node.on_standing(from, &commands);
-                self.review_standing();
-                self.restart_replaced_peer();
-            }
-        }
-    }
-
     /// Forgets the acknowledgements of a peer that has another storage, or an older copy.
     #[inline]
-    fn restart_replaced_peer(&mut self) {
+    pub(super) fn restart_replaced_peer(&mut self) {
         if let Some(peer) = self.node.identity_mut().take_replaced()
             && let Role::Leader(leader) = &mut self.role
         {
@@ -299,7 +214,8 @@ impl MultiPaxos {
 
     /// Counts the answer of a node that has promised a higher ballot.
     fn on_nack(&mut self, from: NodeId, ballot: Ballot) {
-        if ballot <= self.node.promised {
+        // No ballot is left above the last round.
+        if ballot <= self.node.promised || ballot.round >= Ballot::LAST_ROUND {
             return self.node.replica.drop_message();
         }
         self.election.outbid(ballot);
@@ -316,7 +232,7 @@ impl MultiPaxos {
 
     /// Accepts entries of a leader (phase 2b).
     #[inline(always)]
-    fn on_accept(&mut self, from: NodeId, ballot: Ballot, accept: Accept) {
+    pub(super) fn on_accept(&mut self, from: NodeId, ballot: Ballot, accept: Accept) {
         #[cfg(feature = "planted")]
         self.take_back(ballot);
         if ballot.proposer != from || from == self.node.id() {
@@ -346,7 +262,13 @@ impl MultiPaxos {
 
     /// Counts the votes of a follower.
     #[inline]
-    fn on_accepted(&mut self, from: NodeId, ballot: Ballot, held: &SlotSet, round: Round) {
+    pub(super) fn on_accepted(
+        &mut self,
+        from: NodeId,
+        ballot: Ballot,
+        held: &SlotSet,
+        round: Round,
+    ) {
         match &mut self.role {
             Role::Leader(leader) if ballot == leader.ballot => {
                 self.node.note_acknowledged(from, held.through());

@@ -211,6 +211,9 @@ fn a_leader_outbids_the_promise_of_a_learner() {
     solo.say(9, high, Body::Nack);
     run(&mut solo);
     assert_eq!(solo.ballot(), own, "node 9 is not a member");
+    solo.say(4, b(Ballot::LAST_ROUND, 4), Body::Nack);
+    run(&mut solo);
+    assert_eq!((solo.ballot(), solo.stopped()), (own, None));
 
     solo.say(4, high, Body::Nack);
     run(&mut solo);
