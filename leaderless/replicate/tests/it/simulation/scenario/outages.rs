@@ -9,6 +9,9 @@ use Fault::{Crash, Isolate, SlowDisk};
 /// The time within which a request with a healthy quorum succeeds.
 pub(super) const BOUND: u64 = 400 * MILLI;
 
+/// The longest additional time of a request and its answer on a slow link.
+const SLOW_ROUND_TRIP: u64 = 1_000 * MILLI;
+
 /// The time in which a node connects and fills after an outage.
 const RECOVERY: u64 = 2_000 * MILLI;
 
@@ -95,8 +98,12 @@ impl Cluster {
             context.mark("requests that must succeed beside a faulty replica");
         }
         let took = context.now() - began;
-        let is_served =
-            (took <= BOUND || may_be_late) && matches!(error, None | Some(Error::Exceeded(_)));
+        let bound = if may_be_late {
+            BOUND + SLOW_ROUND_TRIP
+        } else {
+            BOUND
+        };
+        let is_served = took <= bound && matches!(error, None | Some(Error::Exceeded(_)));
         context.ensure(is_served, "a healthy quorum serves in time", || {
             format!("{id} {op:?}: {error:?} after {took} ns\n{:?}", self.setup)
         });
