@@ -1,4 +1,4 @@
-//! The messages of the optional features, and their encoding.
+//! The messages that Raft has gained after the first release, and their encoding.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -11,8 +11,8 @@ use synod_core::{DecodeError, Instant, LogIndex, NodeId};
 
 use crate::Term;
 
-/// A message of protocol version 2. A node drops one that it does not know, and a cluster with the
-/// default settings sends none.
+/// A message that the first release did not have. A node drops one that it does not know, so a
+/// further variant needs no new version of the protocol.
 #[doc(hidden)]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[non_exhaustive]

@@ -125,7 +125,7 @@ pub(crate) enum Content {
         /// The id of the storage that the sender knows.
         known: StorageId,
     },
-    /// A message of an optional feature. Boxed, like a chunk.
+    /// A message that the first release did not have. Boxed, like a chunk.
     Extension(Box<Extension>),
 }
 

@@ -221,6 +221,7 @@ impl Raft {
         let is_leader = node.replica.leader == Some(from);
         match (extension, &mut self.role) {
             (Extension::Release { term, through }, _) => node.grants.release((term, through)),
+            // All others count only within one term.
             _ if term != node.term => node.replica.drop_message(),
             (
                 Extension::Lease {
