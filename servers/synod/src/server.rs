@@ -1,23 +1,23 @@
 //! The server: its settings, its start, and the handle to it.
 
-mod background;
+mod application_tasks;
+mod backup_restore;
 mod builder;
-mod comparison;
-mod compatibility;
+mod command_compatibility;
 mod directory;
 mod event;
-mod in_use;
 mod leadership;
 mod lifecycle_driver;
-mod links;
-mod peer_client;
+mod majority_recovery;
+mod peer_links;
 mod peer_request;
 mod protocol;
-mod recovery;
-mod repair;
-mod restore;
+mod replica_comparison;
+mod replica_repair;
+mod replica_requests;
 mod running;
 mod settings_check;
+mod shutdown_guard;
 mod start;
 
 pub use builder::ServerBuilder;

@@ -1,5 +1,5 @@
-//! The entries with which replicas are compared and repaired. `server/comparison.rs` and
-//! `server/repair.rs` propose them, and do the work that takes long.
+//! The entries with which replicas are compared and repaired. `server/replica_comparison.rs` and
+//! `server/replica_repair.rs` propose them, and do the work that takes long.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;

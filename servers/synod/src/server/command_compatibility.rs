@@ -16,8 +16,8 @@ use synod_core::{Clock as _, Decode, Instant, NodeId};
 use synod_node::stream::HandshakeError::{self, OutOfTurn, Timeout};
 use synod_time::timeout;
 
-use super::peer_client::Members;
 use super::peer_request::{MAX_COMMANDS, PeerRequest};
+use super::replica_requests::Members;
 use crate::encoding::reading::disagreement;
 use crate::endpoint::Question;
 use crate::failure::UPGRADE_MEMBER;

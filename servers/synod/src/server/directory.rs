@@ -1,5 +1,5 @@
-//! The data directory: the write-ahead log, and the name of the cluster and the announcement of
-//! the node beside it. All functions block.
+//! Opens the files of a data directory at a start: the write-ahead log, the name of the cluster,
+//! and the announcement of the node. All functions block.
 
 use std::fs;
 use std::io;
@@ -8,7 +8,7 @@ use std::sync::Arc;
 use synod_core::replication::StoredNode;
 use synod_node::wal::{OpenReport, OsDirectory, Wal, WalConfig};
 
-use super::recovery::log_files;
+use super::majority_recovery::log_files;
 use crate::address_book::AddressBook;
 use crate::cluster::Cluster;
 use crate::error::StartError;

@@ -25,6 +25,15 @@ pub(super) trait Links: Send + Sync {
     ) -> Result<(NodeId, Bytes), HandshakeError>;
 }
 
+/// Closes a transport when it is dropped, even if a write or a client still has a clone of it.
+pub(super) struct CloseOnDrop(pub(super) Arc<dyn Links>);
+
+impl Drop for CloseOnDrop {
+    fn drop(&mut self) {
+        self.0.close();
+    }
+}
+
 #[async_trait::async_trait]
 impl<M: Send> Links for (StreamTransport<M>, Arc<Reachability>) {
     fn set(&self, peer: NodeId, address: String) -> Result<(), Refusal> {

@@ -13,8 +13,8 @@ use synod_monitor::Task;
 use synod_time::timeout;
 
 use super::event::Observer;
-use super::peer_client::{Members, compare};
-use super::repair;
+use super::replica_repair;
+use super::replica_requests::{Members, compare};
 use crate::endpoint::Endpoint;
 use crate::engine::{Options, State, contained, hash};
 use crate::runtime::lock;
@@ -31,8 +31,8 @@ pub(super) async fn run(members: Members<'_>, options: &Options, observer: &Obse
         use_frozen_states(members),
         schedule(members, options.verify_every),
         record_early(members.endpoint),
-        repair::hand_over(members.endpoint),
-        repair::run(members, options.divergence, observer),
+        replica_repair::hand_over(members.endpoint),
+        replica_repair::run(members, options.divergence, observer),
     );
 }
 
@@ -48,7 +48,7 @@ async fn use_frozen_states(members: Members<'_>) -> Option<()> {
             .await?;
         let mut digest = None;
         if let Some(transfer) = frozen.transfer {
-            repair::donate(members, &transfer, frozen.chunks).await;
+            replica_repair::donate(members, &transfer, frozen.chunks).await;
         } else {
             let shared = Arc::clone(engine);
             let hashing = members.endpoint.runtime.unblock(move || {

@@ -14,9 +14,9 @@ use synod_monitor::Task;
 use synod_node::SnapshotError;
 use synod_time::Backoff;
 
-use super::background::{OTHER_BUILD, cover};
+use super::application_tasks::{OTHER_BUILD, cover};
 use super::event::{Event, Observer};
-use super::peer_client::{Members, compare};
+use super::replica_requests::{Members, compare};
 use crate::durable::Result;
 use crate::endpoint::Endpoint;
 use crate::engine::{Control, Intake, Part, Reader, Transfer, contained};

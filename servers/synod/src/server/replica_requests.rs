@@ -8,7 +8,7 @@ use futures::future::join_all;
 use synod_core::{Clock as _, Decode, LogIndex, NodeId};
 use synod_time::Backoff;
 
-use super::links::Links;
+use super::peer_links::Links;
 use super::peer_request::{PeerRequest, Responder};
 use crate::durable;
 use crate::endpoint::Endpoint;

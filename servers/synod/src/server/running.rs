@@ -11,7 +11,7 @@ use synod_core::{LogIndex, NodeId};
 use synod_node::{Handle, NodeError};
 use synod_time::timeout;
 
-use super::in_use::Released;
+use super::shutdown_guard::Released;
 use super::{ServerBuilder, leadership};
 use crate::addresses::{parse_address, parse_name};
 use crate::admin::AdminError;

@@ -1,4 +1,4 @@
-//! The checks of the settings that say who a node is.
+//! The checks of the settings of this crate, for a start and for a restore.
 
 use std::collections::{BTreeMap, BTreeSet};
 

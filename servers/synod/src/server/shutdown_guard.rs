@@ -4,11 +4,12 @@ use std::sync::Arc;
 
 use futures::FutureExt as _;
 use futures::channel::oneshot;
-use futures::future::Shared;
+use futures::future::{BoxFuture, Shared};
 
 use crate::runtime::Runtime;
 
-/// A guard that each task and each write holds while it may use a port or the directory.
+/// A guard that the tasks of a server and the writes of its lifecycle hold, because they may use a
+/// port or the directory.
 #[derive(Clone)]
 pub(super) struct InUse {
     _sender: Arc<oneshot::Sender<()>>,
@@ -25,7 +26,7 @@ impl InUse {
     }
 
     /// Spawns a task that holds a guard until its future is dropped, with the sockets in it.
-    pub(super) fn spawn(&self, runtime: &Runtime, future: impl Future + Send + 'static) {
+    pub(super) fn spawn(&self, runtime: &Runtime, future: BoxFuture<'static, ()>) {
         let guard = self.clone();
         runtime.spawn(async move {
             future.await;

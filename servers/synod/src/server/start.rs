@@ -5,16 +5,17 @@
 //! | [`Checked`] | the settings are valid, and nothing is created |
 //! | [`Opened`] | the directory, the storage and the database are open, and the node has its id |
 //! | [`Linked`] | the port for peers is open |
-//! | [`Joined`] | the node is a member, its log has started, and the port for clients is open |
+//! | [`Joined`] | the node knows its cluster, its log has started, and the port for clients is open |
 //! | [`Running`] | the tasks run, and clients get answers |
 //!
 //! The port for peers opens first, because an empty node must ask its peers whether to found or to
 //! join. The port for clients stays closed until then, so that a client tries another node instead
-//! of waiting for this one.
+//! of waiting for this one. It is only tried once earlier, so that an occupied port fails the start
+//! before any peer has met this node.
 //!
-//! A phase owns its files and ports, so an error or a dropped future releases them. Tasks end when
-//! their transport is dropped, and a failed start waits for them as a shutdown does, by [`InUse`].
-//! So the next attempt finds the ports free.
+//! A phase owns its files and ports, so an error or a dropped future releases them. A failed start
+//! also waits for its tasks as a shutdown does, by [`InUse`], so that the next attempt finds the
+//! ports free. A further step that can fail therefore needs only a `?`, in any phase before the last.
 
 mod checked;
 mod joined;
@@ -30,9 +31,9 @@ use synod_core::StateMachine;
 use synod_core::replicated_log::LogConfig;
 
 use super::builder::ServerBuilder;
-use super::in_use::InUse;
 use super::protocol::{Builders, Protocol};
 use super::running::{Running, Server};
+use super::shutdown_guard::InUse;
 use crate::durable::Durable;
 use crate::encoding::{decode_state, encode_state};
 use crate::endpoint::Rules;
@@ -121,7 +122,7 @@ fn launch(
     rules: Rules,
 ) -> BoxFuture<'static, Result<Running, StartError>> {
     Box::pin(async move {
-        let opened = Opened::new(Checked::new(builder, app, rules)?).await?;
+        let opened = Box::pin(Opened::new(Checked::new(builder, app, rules)?)).await?;
         match opened.parts.settings.protocol {
             Protocol::Raft => run(opened, Builders::raft).await,
             Protocol::MultiPaxos => run(opened, Builders::multi_paxos).await,
@@ -131,21 +132,24 @@ fn launch(
     })
 }
 
-/// Runs the phases that depend on the protocol.
-async fn run<P: LogConfig<Log: Log>>(
+/// Runs the phases that depend on the protocol. Each future is boxed, because in a debug build the
+/// frames of nested ones would overflow the stack of a thread.
+fn run<P: LogConfig<Log: Log> + 'static>(
     opened: Opened,
     select: Select<P>,
-) -> Result<Running, StartError> {
+) -> BoxFuture<'static, Result<Running, StartError>> {
     let (in_use, released) = InUse::new();
-    let started = async {
-        let linked = Linked::new(opened, select, &in_use).await?;
-        let joined = Joined::new(linked, &in_use).await?;
-        Ok(serving::serve(joined, &in_use, released.clone()).await)
-    };
-    let started = started.await;
-    drop(in_use);
-    if started.is_err() {
-        _ = released.await;
-    }
-    started
+    let ended = released.clone();
+    let phases = Box::pin(async move {
+        let linked = Box::pin(Linked::new(opened, select, &in_use)).await?;
+        let joined = Box::pin(Joined::new(linked, &in_use)).await?;
+        Ok(Box::pin(serving::serve(joined, &in_use, ended)).await)
+    });
+    Box::pin(async move {
+        let started = phases.await;
+        if started.is_err() {
+            _ = released.await;
+        }
+        started
+    })
 }

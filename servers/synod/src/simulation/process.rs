@@ -1,4 +1,4 @@
-//! A running server: the driver of the machine of its lifecycle, and of its log.
+//! A running server: the driver of its lifecycle and of its log.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -263,3 +263,14 @@ async fn each_command_is_applied_once_while_every_node_restarts() {
         assert_eq!(client.query_within("a", PATIENCE).await, Ok(1203));
     }
 }
+
+#[tokio::test]
+async fn a_server_whose_storage_panics_stops_and_frees_its_ports() {
+    let site = Site::new(1);
+    let panics = |_: &_| std::panic::resume_unwind(Box::new("a bug"));
+    let server = serve(gated(site.node(1).found(true), &Gate::default(), panics)).await;
+    assert_says(soon(server.stopped()).await, "ended with a panic");
+
+    let _again = serve(site.node(1).found(true)).await;
+    assert_eq!(count(&site).await, 1);
+}

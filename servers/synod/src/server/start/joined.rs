@@ -1,5 +1,5 @@
-//! The fourth phase of a start: the node has founded or joined its cluster, or continues in it.
-//! Its log has started, and the port for clients is open.
+//! The fourth phase of a start: the node continues in its cluster, has founded it, or waits to be
+//! added. Its log has started, and the port for clients is open.
 
 use std::net::SocketAddr;
 
@@ -16,10 +16,10 @@ use crate::error::StartError;
 use crate::membership::{Contacts, Input, Stop};
 use crate::runtime::lock;
 use crate::server::builder::Settings;
-use crate::server::in_use::InUse;
 use crate::server::protocol::Builders;
+use crate::server::shutdown_guard::InUse;
 
-/// A member of a cluster that answers no client yet.
+/// A server whose log has started. It answers no client yet.
 pub(super) struct Joined<L: Log> {
     pub(super) parts: Parts,
     pub(super) peers: Peers<L>,
@@ -43,19 +43,28 @@ impl<L: Log> Joined<L> {
         } = linked;
         let (runtime, settings) = (&parts.runtime, &parts.settings);
 
-        // In this order, so that a restarted node knows its peers before it accepts their links.
-        let accept = lazy(|_| in_use.spawn(runtime, connections));
-        let (voters, ()) = join(peers.driver.run(None), accept).await;
-        let voters = voters.map_err(|why| start_error(why, settings, &peers.reachability))?;
-
-        let log = match linked.log {
-            Some(log) => log,
-            None => {
-                let builders = with_first_voters(linked.builders, &voters, settings);
-                start_log((linked.select)(builders)?, &parts)?
-            }
+        let start = async {
+            let voters = peers.driver.run(None).await;
+            let voters = voters.map_err(|why| start_error(why, settings, &peers.reachability))?;
+            let log = match linked.log {
+                Some(log) => log,
+                None => {
+                    let builders = with_first_voters(linked.builders, &voters, settings);
+                    start_log(
+                        (linked.select)(builders)?,
+                        &parts.restored,
+                        runtime,
+                        settings,
+                    )?
+                }
+            };
+            lock(&peers.lifecycle).handle(Input::Log(Box::new(log.status()), None), runtime.now());
+            Ok::<_, StartError>(log)
         };
-        lock(&peers.lifecycle).handle(Input::Log(Box::new(log.status()), None), runtime.now());
+        // In this order, so that a restarted node knows its peers before it accepts their links.
+        let accept = lazy(|_| in_use.spawn(runtime, Box::pin(connections)));
+        let log = join(Box::pin(start), accept).await.0?;
+
         let (markers, path) = (linked.markers, settings.data.clone());
         runtime.unblock(move || markers.record(&path)).await?;
 

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex};
 
-use synod_core::replicated_log::LogConfig;
+use synod_core::replicated_log::{LogConfig, Restored};
 use synod_core::{Clock as _, Decode, Encode, Machine, ReplicatedLog};
 use synod_node::stream::{
     Connections, PROTOCOL, StreamConfig, StreamConfigBuilder, StreamTransport,
@@ -13,13 +13,15 @@ use super::ports::{Protection, listen, listen_for_clients};
 use crate::endpoint::Reachability;
 use crate::error::StartError;
 use crate::membership::{Input, Lifecycle};
+use crate::runtime::Runtime;
+use crate::server::builder::Settings;
 use crate::server::directory::Markers;
 use crate::server::event::Event;
-use crate::server::in_use::InUse;
 use crate::server::lifecycle_driver::{self, Driver};
-use crate::server::links::Links;
+use crate::server::peer_links::{CloseOnDrop, Links};
 use crate::server::peer_request::Responder;
 use crate::server::protocol::Builders;
+use crate::server::shutdown_guard::InUse;
 
 /// The first version of the transport whose nodes obey the version of the cluster.
 const PROTOCOL_WITH_UPGRADES: u16 = 3;
@@ -54,7 +56,7 @@ pub(super) struct Linked<P: LogConfig<Log: Log>> {
 /// The port for peers, and what this node knows of them.
 pub(super) struct Peers<L: Machine> {
     pub(super) transport: StreamTransport<L::Message>,
-    pub(super) links: Arc<dyn Links>,
+    pub(super) links: CloseOnDrop,
     pub(super) reachability: Arc<Reachability>,
     pub(super) lifecycle: Arc<Mutex<Lifecycle>>,
     pub(super) driver: Driver,
@@ -78,7 +80,7 @@ impl<P: LogConfig<Log: Log>> Linked<P> {
         // No peer is contacted before all settings have proved usable.
         select(builders.clone())?;
         let log = parts.restored.state.is_some().then(|| {
-            let start = |builders| start_log(select(builders)?, &parts);
+            let start = |builders| start_log(select(builders)?, &parts.restored, runtime, settings);
             // The list may have other nodes than the voters by now.
             start(builders.clone())
                 .or_else(|error| start(builders.clone().voters(&[])).or(Err(error)))
@@ -116,7 +118,7 @@ impl<P: LogConfig<Log: Log>> Linked<P> {
             parts,
             peers: Peers {
                 transport,
-                links,
+                links: CloseOnDrop(links),
                 reachability,
                 lifecycle,
                 driver,
@@ -133,9 +135,14 @@ impl<P: LogConfig<Log: Log>> Linked<P> {
 }
 
 /// Starts the log from the content of the storage.
-pub(super) fn start_log<P: LogConfig>(config: P, parts: &Parts) -> Result<P::Log, StartError> {
-    let log = config.start(parts.restored.clone(), parts.runtime.now());
-    log.map_err(|error| StartError::directory(&parts.settings.data, error))
+pub(super) fn start_log<P: LogConfig>(
+    config: P,
+    restored: &Restored,
+    runtime: &Runtime,
+    settings: &Settings,
+) -> Result<P::Log, StartError> {
+    let log = config.start(restored.clone(), runtime.now());
+    log.map_err(|error| StartError::directory(&settings.data, error))
 }
 
 /// Connects the transport to the parts that answer peers and that observe their links.

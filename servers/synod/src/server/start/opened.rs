@@ -22,8 +22,8 @@ use crate::runtime::{Runtime, fresh_seed};
 use crate::server::builder::{Settings, adjusted};
 use crate::server::directory::{self, Markers};
 use crate::server::event::Event;
+use crate::server::majority_recovery;
 use crate::server::protocol::{Builders, examine};
-use crate::server::recovery;
 
 /// A server that has read its data, and knows its id. It has no port yet.
 pub(super) struct Opened {
@@ -125,7 +125,7 @@ fn recover(
     let builders = builders.for_node(survivor, &[survivor]);
     let config = builders.clone().build(settings.protocol)?;
     let engine = keep_origin(engine, &settings.data)?;
-    let engine = recovery::rebuild(&settings, &config, engine)?;
+    let engine = majority_recovery::rebuild(&settings, &config, engine)?;
     Ok((settings, PendingBuilders::Ready(Box::new(builders)), engine))
 }
 

@@ -2,8 +2,9 @@
 
 use std::sync::{Arc, OnceLock};
 
+use futures::FutureExt as _;
 use futures::channel::mpsc;
-use futures::future::{OptionFuture, abortable, join};
+use futures::future::{OptionFuture, join};
 use synod_core::replicated_log::FailStop;
 use synod_node::{Environment, Node, NodeError};
 
@@ -15,12 +16,12 @@ use crate::client::{RawClient, Route};
 use crate::endpoint::{self, Endpoint, Gate, Operations, Question, Reachability, Readiness};
 use crate::server::builder::Settings;
 use crate::server::event::{self, Event, Observer};
-use crate::server::in_use::{InUse, Released};
 use crate::server::lifecycle_driver::{self, Driver};
-use crate::server::links::Links;
-use crate::server::peer_client::Members;
+use crate::server::peer_links::Links;
+use crate::server::replica_requests::Members;
 use crate::server::running::Running;
-use crate::server::{background, comparison, compatibility};
+use crate::server::shutdown_guard::{InUse, Released};
+use crate::server::{application_tasks, command_compatibility, replica_comparison};
 
 /// Spawns the tasks of a server. They end with its node.
 pub(super) async fn serve<L: Log>(joined: Joined<L>, in_use: &InUse, ended: Released) -> Running {
@@ -71,7 +72,7 @@ pub(super) async fn serve<L: Log>(joined: Joined<L>, in_use: &InUse, ended: Rele
         gate,
         parts.book,
         peers.reachability,
-        &peers.links,
+        &peers.links.0,
         &settings,
     );
 
@@ -85,20 +86,23 @@ pub(super) async fn serve<L: Log>(joined: Joined<L>, in_use: &InUse, ended: Rele
     let upkeep = upkeep(
         peers.driver,
         Arc::clone(&endpoint),
-        Arc::clone(&peers.links),
+        Arc::clone(&peers.links.0),
         asked,
         &settings,
     );
-    let (tasks, stop_tasks) = abortable(join(OptionFuture::from(accept), upkeep));
-    in_use.spawn(&runtime, tasks);
+    let tasks = join(OptionFuture::from(accept), upkeep.boxed());
+    let (tasks, cancel_on_drop) = tasks.remote_handle();
+    in_use.spawn(&runtime, tasks.boxed());
 
-    let (server, observer, links) = (Arc::clone(&endpoint), settings.observer(), peers.links);
-    in_use.spawn(&runtime, async move {
+    let (server, observer) = (Arc::clone(&endpoint), settings.observer());
+    let guards = (cancel_on_drop, peers.links);
+    let run = async move {
         let outcome = node.with_views(views).run().await;
         report_end(&server, outcome, &observer).await;
-        stop_tasks.abort();
-        links.close();
-    });
+        // This ends the other tasks. A panic of the node drops the guards, too.
+        drop(guards);
+    };
+    in_use.spawn(&runtime, run.boxed());
     Running {
         client: RawClient::new(Route::Local(Arc::clone(&endpoint), None)),
         endpoint,
@@ -173,9 +177,14 @@ fn upkeep(
             endpoint: &endpoint,
             links: &*links,
         };
-        let compare = comparison::run(members, &options, &observer);
-        let ask = compatibility::run(members, questions);
-        futures::join!(live, background::run(&endpoint, &observer), compare, ask);
+        let compare = replica_comparison::run(members, &options, &observer);
+        let ask = command_compatibility::run(members, questions);
+        futures::join!(
+            live,
+            application_tasks::run(&endpoint, &observer),
+            compare,
+            ask
+        );
     }
 }
 

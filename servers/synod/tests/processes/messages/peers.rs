@@ -80,8 +80,8 @@ pub(super) async fn other_protocol(log: Log) {
 pub(super) async fn clones(log: Log) {
     let site = Site::new(2);
     let servers = cluster(&log, &site).await;
-    let card = site.data(2).join("members");
-    synod_testkit::wait::eventually(async || card.exists()).await;
+    let members = site.data(2).join("members");
+    synod_testkit::wait::eventually(async || members.exists()).await;
     servers[1].shutdown().await.unwrap();
     copy(&site.data(2), &site.data(3));
     let original = start(&log, site.node(2)).await;
