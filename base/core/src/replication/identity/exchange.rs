@@ -385,7 +385,7 @@ impl Identity {
     }
 
     /// Returns whether the messages of `peer` count under every [`StorageRule`]: the case of a running cluster.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn is_established(&self, peer: NodeId, storage: StorageId) -> bool {
         let is_suspect = self
             .introduced(peer)

@@ -144,31 +144,39 @@ pub trait ReplicaNode: IdentityRules + Sized {
     /// peer, it drops the message and answers with `stranger`. A message of that kind gets no answer: two nodes that do
     /// not recognise each other would exchange them without end. A node that
     /// [`abstains`](Identified::abstains) hears only the leader that has invited it, and the kinds that get no answer.
-    #[inline]
+    #[inline(always)]
     fn admits(
         &mut self,
         from: NodeId,
         storage: StorageId,
         stranger: impl FnOnce(&Self, StorageId) -> Option<Self::Message>,
     ) -> bool {
-        if self.identity().is_established(from, storage) {
-            return true;
-        }
-        let Err(known) = self.is_recognised(from, storage) else {
-            let is_heard = self.replica().standings.hears(from, self.votes());
-            let counts = !self.abstains() || is_heard || stranger(self, storage).is_none();
-            if !counts {
-                self.replica_mut().drop_message();
-            }
-            return counts;
-        };
-        if let Some(answer) = known.and_then(|known| stranger(self, known)) {
-            // Safe before any write: the answer repeats a storage id that the peer has announced itself.
-            self.replica_mut().send_now(from, answer);
-        }
-        self.replica_mut().drop_message();
-        false
+        self.identity().is_established(from, storage) || admits_new(self, from, storage, stranger)
     }
+}
+
+/// Implements [`ReplicaNode::admits`] for a peer whose storage is not established.
+#[inline(never)]
+fn admits_new<T: ReplicaNode>(
+    node: &mut T,
+    from: NodeId,
+    storage: StorageId,
+    stranger: impl FnOnce(&T, StorageId) -> Option<T::Message>,
+) -> bool {
+    let Err(known) = node.is_recognised(from, storage) else {
+        let is_heard = node.replica().standings.hears(from, node.votes());
+        let counts = !node.abstains() || is_heard || stranger(node, storage).is_none();
+        if !counts {
+            node.replica_mut().drop_message();
+        }
+        return counts;
+    };
+    if let Some(answer) = known.and_then(|known| stranger(node, known)) {
+        // Safe before any write: the answer repeats a storage id that the peer has announced itnode.
+        node.replica_mut().send_now(from, answer);
+    }
+    node.replica_mut().drop_message();
+    false
 }
 
 impl<T: ReplicaNode> Identified for T {
