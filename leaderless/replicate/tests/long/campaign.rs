@@ -34,6 +34,8 @@ const KEPT: &str = "
     9907955539724264036 # a crash leaves a gap, and with it a tombstone
     9314709408552150431 # the only replica goes back to a value that a context omits
     14473699552321188943 # an older copy that is in every write quorum was cut off from its peers
+    18330952907093803839 # a copy of a running machine answered a read before it met a peer
+    2735474565909316055 # a hint keeps a replaced value
     9616083519136310433 # the link to the replica that begins a write is slow";
 
 #[test]

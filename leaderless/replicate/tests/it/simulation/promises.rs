@@ -68,9 +68,7 @@ impl Ledger {
     }
 
     pub(crate) fn complete(&mut self, id: OpId, versions: &Versions, at: Instant) {
-        let index = |value| str::from_utf8(value).unwrap().parse::<usize>().unwrap();
-        let values = versions.values().iter().map(|it| self.ids[index(it)]);
-        self.history.complete(id, values.collect(), at);
+        self.history.complete(id, self.writes_of(versions), at);
         if let Op {
             key,
             action: Action::Write(_),
@@ -80,6 +78,11 @@ impl Ledger {
             self.current.insert(id, *key);
             self.forget_replaced();
         }
+    }
+
+    fn writes_of(&self, versions: &Versions) -> Vec<OpId> {
+        let index = |value| str::from_utf8(value).unwrap().parse::<usize>().unwrap();
+        Vec::from_iter(versions.values().iter().map(|it| self.ids[index(it)]))
     }
 
     fn forget_replaced(&mut self) {
@@ -92,6 +95,16 @@ impl Ledger {
         let action = Action::Read;
         let id = self.invoke(0, Op { key, action, asked }, at);
         self.complete(id, versions, at);
+    }
+
+    /// Records the hint of a node that is not a replica. A hint may keep a replaced value beside
+    /// its successor, because the context of a write omits what all replicas have replaced.
+    pub(crate) fn look_at_hint(&mut self, key: usize, versions: &Versions, at: Instant) {
+        let (action, asked) = (Action::Read, Asked::Survivor);
+        let id = self.invoke(0, Op { key, action, asked }, at);
+        let mut values = self.writes_of(versions);
+        values.retain(|value| !self.replaced.contains(value));
+        self.history.complete(id, values, at);
     }
 
     /// Checks all levels from the last loss of a disk on. If each acknowledged write has more

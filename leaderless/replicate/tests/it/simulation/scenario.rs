@@ -70,6 +70,8 @@ struct Node {
     /// The times until which the node has not recovered from a hung disk, and from an absence.
     hung_until: u64,
     away_until: u64,
+    /// The time until which a copy of the running machine may not have met a peer.
+    unaware_until: u64,
     /// The state at the next start, in place of the disk.
     backup: Option<Box<Backup>>,
 }
@@ -224,7 +226,7 @@ impl Scenario<Replicas> for Cluster {
             context.stored(node).shadow.0.replace(backup.disk);
             if self.setup.faults == Faults::Rollback {
                 self.on_disk_lost(context, node);
-                self.silence_a_node(context, node);
+                self.silence_a_node(context, node, backup.memory.is_some());
             }
             // A clock never goes back. If it would, the node starts from the disk alone.
             if let Some((replica, _)) = backup.memory.filter(|(_, at)| *at < context.local(node)) {
@@ -274,8 +276,14 @@ impl Scenario<Replicas> for Cluster {
             let config = self.config(context, node, 0);
             let replica = Replica::new(config, stored, Instant::from_nanos(0)).unwrap();
             for (key, bytes) in self.keys.iter().enumerate() {
-                self.ledger
-                    .look(key, Asked::Survivor, &replica.local(bytes), now);
+                let versions = replica.local(bytes);
+                let preferred = self.layout().preference(bytes).iter();
+                let mut replicas = preferred.take(self.setup.quorums.copies.count());
+                if replicas.any(|id| *id == context.id(node)) {
+                    self.ledger.look(key, Asked::Survivor, &versions, now);
+                } else {
+                    self.ledger.look_at_hint(key, &versions, now);
+                }
             }
         }
     }

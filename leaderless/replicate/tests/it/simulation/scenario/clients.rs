@@ -21,6 +21,12 @@ impl Cluster {
         };
         let node = rng.below(context.size() as u64) as usize;
         let (op, mut request) = self.draw_request(client, &mut rng);
+        // A running copy answers from its memory until it meets a peer, and nothing can prevent that.
+        let reads_alone = op.asked != Asked::Plain || self.setup.quorums.enough[1] == 1;
+        let is_unaware = context.now() < self.nodes[node].unaware_until;
+        if op.action == levels::Action::Read && reads_alone && is_unaware {
+            return context.later(MILLI, Item::Turn { client });
+        }
         // The wall clocks of the nodes are up to a minute apart, and are set again at each start.
         let skew = context
             .stream(node as u64 * 1_000 + context.life(node))

@@ -12,6 +12,9 @@ pub(super) const BOUND: u64 = 400 * MILLI;
 /// The longest additional time of a request and its answer on a slow link.
 const SLOW_ROUND_TRIP: u64 = 1_000 * MILLI;
 
+/// The time for which a node is isolated while an older copy starts.
+const SILENCE: u64 = 3_000 * MILLI;
+
 /// The time in which a node connects and fills after an outage.
 const RECOVERY: u64 = 2_000 * MILLI;
 
@@ -130,14 +133,24 @@ impl Cluster {
     }
 
     /// Isolates one node, or none, while `restored` starts from an older copy.
-    pub(super) fn silence_a_node(&self, context: &mut Context<'_>, restored: usize) {
+    pub(super) fn silence_a_node(
+        &mut self,
+        context: &mut Context<'_>,
+        restored: usize,
+        has_memory: bool,
+    ) {
         let silent = context.stream(3).below(context.size() as u64 + 1) as usize;
         // A replica that is in every write quorum waits for no peer. If it meets none, it passes for a restart.
         let count = self.setup.quorums.copies.count();
         let waits_for_no_peer = count > 1 && self.setup.quorums.enough[0] == count;
         let meets_no_peer = silent == restored || context.size() == 2;
+        let mut alone_until = context.now();
         if !(waits_for_no_peer && meets_no_peer) {
-            context.partition_for(&[silent], 3_000 * MILLI);
+            context.partition_for(&[silent], SILENCE);
+            alone_until += if meets_no_peer { SILENCE } else { 0 };
+        }
+        if has_memory {
+            self.nodes[restored].unaware_until = alone_until + BOUND + SLOW_ROUND_TRIP;
         }
     }
 
