@@ -96,7 +96,8 @@ impl Copies {
     /// Lets other members stand in for replicas without a link, and counts their answers.
     ///
     /// Requests then succeed on each side of a partition that has enough members, and a read can
-    /// miss a write until the stand-ins have handed it over.
+    /// miss a write until the stand-ins have handed it over. Until then, a stand-in can also return
+    /// a value that all replicas have replaced.
     #[must_use]
     pub const fn sloppy(mut self) -> Self {
         self.is_sloppy = true;

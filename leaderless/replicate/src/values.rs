@@ -76,8 +76,8 @@ impl Values {
         self.request(key.as_ref(), action).await
     }
 
-    /// Deletes the values that the caller has seen. No late copy brings them back, and a concurrent
-    /// write stays.
+    /// Deletes the values that the caller has seen. A concurrent write stays. No late copy brings
+    /// them back, although a stand-in of a [sloppy](crate::Copies::sloppy) quorum may return them.
     ///
     /// # Errors
     ///

@@ -36,7 +36,13 @@ const KEPT: &str = "
     14473699552321188943 # an older copy that is in every write quorum was cut off from its peers
     18330952907093803839 # a copy of a running machine answered a read before it met a peer
     2735474565909316055 # a hint keeps a replaced value
-    9616083519136310433 # the link to the replica that begins a write is slow";
+    9616083519136310433 # the link to the replica that begins a write is slow
+    9641343183182530502 # only an isolated stand-in has the write of a session
+    8182843551614205184 # the only member that remains goes back
+    14579446350689993504 # a stand-in begins a write, and returns a replaced value
+    13965744672402845126 # the replicas of a grid change their roles, and wait for a new one
+    12167138028722686166 # the only replica goes back just after it has taken a hint
+    9085808431944009131 # an older copy begins a write, and returns a replaced value";
 
 #[test]
 fn no_seed_breaks_a_promise() {

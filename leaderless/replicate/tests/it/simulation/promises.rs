@@ -18,6 +18,14 @@ pub(crate) struct Op {
     pub asked: Asked,
 }
 
+impl Op {
+    /// Returns whether this is a read that waits for the writes in the token of its session.
+    pub(crate) fn checks_token(&self) -> bool {
+        let levels = [Level::ReadYourWrites, Level::MonotonicReads, Level::Causal];
+        self.action == Action::Read && levels.map(Asked::Session).contains(&self.asked)
+    }
+}
+
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Asked {
     Plain,
@@ -28,7 +36,7 @@ pub(crate) enum Asked {
     AtRest,
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Ledger {
     pub history: History<Op, Vec<OpId>>,
     ids: Vec<OpId>,
@@ -67,8 +75,8 @@ impl Ledger {
         self.ids.len().to_string().into()
     }
 
-    pub(crate) fn complete(&mut self, id: OpId, versions: &Versions, at: Instant) {
-        self.history.complete(id, self.writes_of(versions), at);
+    pub(crate) fn complete(&mut self, id: OpId, values: Vec<OpId>, at: Instant) {
+        self.history.complete(id, values, at);
         if let Op {
             key,
             action: Action::Write(_),
@@ -80,9 +88,33 @@ impl Ledger {
         }
     }
 
-    fn writes_of(&self, versions: &Versions) -> Vec<OpId> {
+    pub(crate) fn writes_of(&self, versions: &Versions) -> Vec<OpId> {
         let index = |value| str::from_utf8(value).unwrap().parse::<usize>().unwrap();
         Vec::from_iter(versions.values().iter().map(|it| self.ids[index(it)]))
+    }
+
+    /// Returns whether any operation has tried to replace a value.
+    pub(crate) fn may_be_replaced(&self, value: OpId) -> bool {
+        let key = self.history.get(value).op().key;
+        self.replaced.contains(&value) || self.overwritten.contains(&key)
+    }
+
+    /// Returns whether the checker would refuse `values` as the answer to `id`, because the client
+    /// knows that `value` is replaced.
+    pub(crate) fn refuses_as_replaced(
+        &self,
+        setup: &Setup,
+        id: OpId,
+        values: &[OpId],
+        value: OpId,
+        at: Instant,
+    ) -> bool {
+        let mut ledger = self.clone();
+        ledger.complete(id, values.to_vec(), at);
+        ledger.check(setup).is_err_and(|it| {
+            it.rule == "a replaced value does not return"
+                && it.evidence.starts_with(&format!("{value},"))
+        })
     }
 
     fn forget_replaced(&mut self) {
@@ -94,7 +126,7 @@ impl Ledger {
     pub(crate) fn look(&mut self, key: usize, asked: Asked, versions: &Versions, at: Instant) {
         let action = Action::Read;
         let id = self.invoke(0, Op { key, action, asked }, at);
-        self.complete(id, versions, at);
+        self.complete(id, self.writes_of(versions), at);
     }
 
     /// Records the hint of a node that is not a replica. A hint may keep a replaced value beside

@@ -72,6 +72,7 @@ struct Node {
     away_until: u64,
     /// The time until which a copy of the running machine may not have met a peer.
     unaware_until: u64,
+    is_older_copy: bool,
     /// The state at the next start, in place of the disk.
     backup: Option<Box<Backup>>,
 }
@@ -225,6 +226,7 @@ impl Scenario<Replicas> for Cluster {
             context.stored(node).image.0.replace(backup.disk.clone());
             context.stored(node).shadow.0.replace(backup.disk);
             if self.setup.faults == Faults::Rollback {
+                self.nodes[node].is_older_copy = true;
                 self.on_disk_lost(context, node);
                 self.silence_a_node(context, node, backup.memory.is_some());
             }
@@ -267,21 +269,20 @@ impl Scenario<Replicas> for Cluster {
     fn on_disk_lost(&mut self, context: &mut Context<'_>, _: usize) {
         let now = context.moment();
         self.ledger.losses.push(now);
-        // A context omits the values that all replicas have replaced. Those return if all disks go back.
-        if self.ledger.losses.len() >= self.setup.quorums.copies.count() {
+        // A context omits the values that all replicas have replaced. Those return if all disks
+        // go back.
+        let may_have_lost_all = self.ledger.losses.len() >= self.setup.quorums.copies.count();
+        if may_have_lost_all {
             self.clients.iter_mut().for_each(|it| it.contexts.clear());
         }
         for node in 0..context.size() {
-            let stored = context.stored(node).image.0.borrow().clone();
-            let config = self.config(context, node, 0);
-            let replica = Replica::new(config, stored, Instant::from_nanos(0)).unwrap();
+            let replica = self.on_disk(context, node);
             for (key, bytes) in self.keys.iter().enumerate() {
                 let versions = replica.local(bytes);
-                let preferred = self.layout().preference(bytes).iter();
-                let mut replicas = preferred.take(self.setup.quorums.copies.count());
-                if replicas.any(|id| *id == context.id(node)) {
+                if self.is_replica(context, node, key) {
                     self.ledger.look(key, Asked::Survivor, &versions, now);
-                } else {
+                } else if !may_have_lost_all {
+                    // A node drops a hint that all replicas have taken, even just before a loss.
                     self.ledger.look_at_hint(key, &versions, now);
                 }
             }

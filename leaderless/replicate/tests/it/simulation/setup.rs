@@ -98,6 +98,8 @@ pub(crate) struct Quorums {
     pub write: usize,
     /// The numbers of replicas that always contain a write quorum, and a read quorum.
     pub enough: [usize; 2],
+    pub is_grid: bool,
+    pub is_sloppy: bool,
     pub overlap: bool,
     /// Whether any two read quorums have a replica in common.
     pub reads_overlap: bool,
@@ -222,6 +224,7 @@ impl Quorums {
         let mut quorums = Self::count(count, write, read);
         if rng.chance(200_000) {
             quorums.copies = quorums.copies.sloppy();
+            quorums.is_sloppy = true;
             quorums.overlap = false;
         }
         quorums
@@ -232,6 +235,8 @@ impl Quorums {
             copies: Copies::new(count).write(write).read_weakly(read).unwrap(),
             write,
             enough: [write, read],
+            is_grid: false,
+            is_sloppy: false,
             overlap: write + read > count,
             reads_overlap: 2 * read > count,
         }
@@ -245,6 +250,8 @@ impl Quorums {
             copies: Copies::of(&ReadWriteQuorums::new(&reads, &writes).unwrap()).unwrap(),
             write: 2,
             enough: [3, 3],
+            is_grid: true,
+            is_sloppy: false,
             overlap: true,
             reads_overlap: false,
         }

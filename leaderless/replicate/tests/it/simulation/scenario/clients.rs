@@ -21,8 +21,9 @@ impl Cluster {
         };
         let node = rng.below(context.size() as u64) as usize;
         let (op, mut request) = self.draw_request(client, &mut rng);
-        // A running copy answers from its memory until it meets a peer, and nothing can prevent that.
-        let reads_alone = op.asked != Asked::Plain || self.setup.quorums.enough[1] == 1;
+        // A running copy answers from its memory until it meets a peer. Nothing can prevent that.
+        let asks_quorum = matches!(op.asked, Asked::Plain | Asked::Session(Level::Strong));
+        let reads_alone = !asks_quorum || self.setup.quorums.enough[1] == 1;
         let is_unaware = context.now() < self.nodes[node].unaware_until;
         if op.action == levels::Action::Read && reads_alone && is_unaware {
             return context.later(MILLI, Item::Turn { client });
@@ -105,7 +106,8 @@ impl Cluster {
                 if versions.values().len() > 1 {
                     context.mark("answers with siblings");
                 }
-                self.ledger.complete(id, &versions, context.moment());
+                let values = self.values_to_check(context, id, &versions);
+                self.ledger.complete(id, values, context.moment());
                 let client = &mut self.clients[client];
                 client.contexts.insert(key, (id, versions.seen().clone()));
                 client
@@ -131,5 +133,42 @@ impl Cluster {
         let mut rng = context.stream(id.index() as u64);
         let longest = one_of(&mut rng, &[1, 1, 20, 1_000]) * MILLI;
         context.later(rng.below(longest), Item::Turn { client });
+    }
+
+    /// Returns the values of an answer, except replaced ones that only an old hint or an older copy
+    /// still has. Such a node cannot recognise them, because later contexts omit their actors.
+    fn values_to_check(&self, context: &Context<'_>, id: OpId, versions: &Versions) -> Vec<OpId> {
+        let op = self.ledger.history.get(id).op();
+        let quorums = &self.setup.quorums;
+        let has_old_data = quorums.is_sloppy || self.nodes.iter().any(|it| it.is_older_copy);
+        let mut values = self.ledger.writes_of(versions);
+        if !has_old_data || quorums.overlap || op.checks_token() || self.is_at_rest {
+            return values;
+        }
+        for value in values.clone() {
+            if self.ledger.may_be_replaced(value)
+                && !self.is_on_sound_replica(context, op.key, value)
+                && (self.ledger).refuses_as_replaced(
+                    &self.setup,
+                    id,
+                    &values,
+                    value,
+                    context.moment(),
+                )
+            {
+                values.retain(|other| *other != value);
+            }
+        }
+        values
+    }
+
+    fn is_on_sound_replica(&self, context: &Context<'_>, key: usize, value: OpId) -> bool {
+        (0..context.size()).any(|node| {
+            if !self.is_replica(context, node, key) || self.nodes[node].is_older_copy {
+                return false;
+            }
+            let stored = self.on_disk(context, node).local(&self.keys[key]);
+            self.ledger.writes_of(&stored).contains(&value)
+        })
     }
 }

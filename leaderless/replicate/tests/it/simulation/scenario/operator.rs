@@ -17,6 +17,19 @@ impl Cluster {
         )
     }
 
+    /// Returns the machine that a node would start from its disk now.
+    pub(super) fn on_disk(&self, context: &Context<'_>, node: usize) -> Replica {
+        let stored = context.stored(node).image.0.borrow().clone();
+        let config = self.config(context, node, 0);
+        Replica::new(config, stored, Instant::from_nanos(0)).unwrap()
+    }
+
+    pub(super) fn is_replica(&self, context: &Context<'_>, node: usize, key: usize) -> bool {
+        let preferred = self.layout().preference(&self.keys[key]).iter();
+        let mut replicas = preferred.take(self.setup.quorums.copies.count());
+        replicas.any(|id| *id == context.id(node))
+    }
+
     pub(super) fn change_layout(&mut self, context: &mut Context<'_>, number: u64) {
         if context.is_calm() {
             return;
@@ -32,7 +45,7 @@ impl Cluster {
             members.clone_from(&context.plan().nodes);
             members.retain(|_| rng.chance(700_000));
             // With fewer than N members, a write has fewer than W copies after a hand-over.
-            if context.plan().lost_disks == 0 {
+            if context.plan().lost_disks == 0 && self.setup.faults != Faults::Rollback {
                 fewest = 1;
             }
         } else if self.moving(context).is_none() {

@@ -1,5 +1,7 @@
 //! The faults that the scenario injects, and the requests that must succeed in spite of them.
 
+use std::collections::BTreeSet;
+
 use synod_core::Machine as _;
 use synod_core::machine::{Link, WriteId};
 
@@ -77,12 +79,14 @@ impl Cluster {
         };
         let op = self.ledger.history.get(id).op();
         let count = self.setup.quorums.copies.count();
-        let is_replica = |node: usize| {
-            let has = |it: &Layout| {
-                it.preference(&self.keys[op.key])[..count].contains(&context.id(node))
-            };
-            self.layouts[settled..].iter().all(has)
-        };
+        let replicas_in =
+            |it: &Layout| BTreeSet::from_iter(it.preference(&self.keys[op.key])[..count].to_vec());
+        let replicas = Vec::from_iter(self.layouts[settled..].iter().map(replicas_in));
+        // If one replica of a grid changes, all of them fill again for their new roles.
+        if self.setup.quorums.is_grid && replicas.iter().any(|it| *it != replicas[0]) {
+            return;
+        }
+        let is_replica = |node: usize| replicas.iter().all(|it| it.contains(&context.id(node)));
         let healthy = (0..context.size()).filter(|node| {
             is_replica(*node)
                 && self.nodes[*node].away_until < began
@@ -95,7 +99,12 @@ impl Cluster {
         if healthy < needed_replicas(&self.setup, op, all_answer) {
             return;
         }
-        // One replica begins a write, and no other may take its place. The link to it may be the slow one.
+        // The session may need a write that only a stand-in has, and any node can be one.
+        let has_stand_ins = self.setup.quorums.is_sloppy && context.size() > count;
+        if has_stand_ins && op.checks_token() && !all_answer {
+            return;
+        }
+        // One replica begins a write, and no other may take its place. Its link may be slow.
         let may_be_late = slow > 0 && op.action != levels::Action::Read && !is_replica(coordinator);
         if healthy < count {
             context.mark("requests that must succeed beside a faulty replica");
@@ -140,7 +149,8 @@ impl Cluster {
         has_memory: bool,
     ) {
         let silent = context.stream(3).below(context.size() as u64 + 1) as usize;
-        // A replica that is in every write quorum waits for no peer. If it meets none, it passes for a restart.
+        // A replica that is in every write quorum waits for no peer. If it meets none, it passes
+        // for a restart.
         let count = self.setup.quorums.copies.count();
         let waits_for_no_peer = count > 1 && self.setup.quorums.enough[0] == count;
         let meets_no_peer = silent == restored || context.size() == 2;
