@@ -16,7 +16,7 @@ use tempfile::TempDir;
 
 use crate::client::{Client, create, set_data};
 use crate::dialogue::Dialogue;
-use crate::support::{ask, call, data, free_port, metric, until};
+use crate::support::{ask, data, free_port, metric, until};
 use crate::{JVM_OPTIONS, curator, shells};
 
 const PAGE: &str = include_str!("../../../../docs/operating/zookeeper.md");
@@ -38,7 +38,7 @@ pub(crate) fn a_client_keeps_its_lock_while_its_ensemble_moves_in_grows_and_goes
     let node = |path: &str| create(path, "old", CreateFlags::PERSISTENT);
     call(&mut writer, &node("/app"));
     call(&mut writer, &node("/app/setting"));
-    (0..300).for_each(|it| drop(call(&mut writer, &node(&format!("/n{it}")))));
+    (0..300).for_each(|it| call(&mut writer, &node(&format!("/n{it}"))));
     call(&mut writer, &Request::Close);
     let mut holder = site.holder();
     holder.expect(&["holds the lock", "sees /app/setting=old"]);
@@ -102,6 +102,13 @@ pub(crate) fn a_client_keeps_its_lock_while_its_ensemble_moves_in_grows_and_goes
     assert_eq!(digest(&again), digest(&exports[3]), "{again}");
     site.change_and_check(1, "back", &mut holder, &lock);
     assert!(!holder.transcript.contains(&"is LOST".into()));
+}
+
+/// Sends a request that must succeed. An ensemble of ZooKeeper 3.8.0 can overlook a commit until
+/// the next request arrives (ZOOKEEPER-4537), so a lone client must ping.
+#[track_caller]
+fn call(client: &mut Client, request: &Request) {
+    client.call_and_ping(request).unwrap().unwrap();
 }
 
 /// Returns the commands of a numbered step under a heading of the page.

@@ -1,5 +1,5 @@
-//! A blocking client that sends exactly the frames that a test asks for. It never pings, retries
-//! or reconnects by itself.
+//! A blocking client that sends exactly the frames that a test asks for. It never retries or
+//! reconnects, and pings only on request.
 
 #![allow(dead_code, reason = "each test program uses a part of it")]
 
@@ -85,6 +85,26 @@ impl Client {
         assert!(self.unanswered.is_empty(), "a reply is outstanding");
         self.send(request)?;
         Ok(self.receive()?.result)
+    }
+
+    /// Like [`call`](Self::call), but pings once if the result is late, as ordinary clients do.
+    pub(crate) fn call_and_ping(
+        &mut self,
+        request: &Request,
+    ) -> io::Result<Result<Response, ErrorCode>> {
+        assert!(self.unanswered.is_empty(), "a reply is outstanding");
+        self.send(request)?;
+        let timeout = self.socket.read_timeout()?;
+        self.socket.set_read_timeout(Some(TIMEOUT / 3))?;
+        let mut reply = self.receive();
+        self.socket.set_read_timeout(timeout)?;
+        if reply.as_ref().is_err_and(is_timeout) {
+            // If the request has closed the session, the ping may fail and has no reply.
+            _ = self.send(&Request::Ping);
+            reply = self.receive();
+            _ = self.receive();
+        }
+        Ok(reply?.result)
     }
 
     /// Sends a request without waiting.
