@@ -48,7 +48,8 @@ released_service() {
 # The integration tests of the newest release pass on today's libraries.
 stage_released_tests() {
     install_programs
-    checked python3 .ci/released.py tests "$newest"
+    # As in today's `under_memory_cap`, which has the reason.
+    MALLOC_ARENA_MAX=1 checked python3 .ci/released.py tests "$newest"
 }
 
 # The other command that README.md tells a newcomer to type, and what it must say. The program is the one

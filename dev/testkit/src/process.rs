@@ -104,6 +104,9 @@ pub fn under_memory_cap(mebibytes: usize, test: impl FnOnce()) {
     let script = format!("ulimit -d {} && exec \"$0\" \"$@\"", mebibytes << 10);
     let mut command = Command::new("sh");
     command.env(CHILD, "1").args(["-c", &script]);
+    // By default, glibc keeps freed memory for the thread that had it. A budget would then count
+    // twice whenever its work moves to another thread.
+    command.env("MALLOC_ARENA_MAX", "1");
     command.arg(std::env::current_exe().unwrap());
     // The harness names a thread after its test.
     command.args(["--exact", std::thread::current().name().unwrap()]);
