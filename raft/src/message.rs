@@ -1,7 +1,7 @@
 //! The messages between nodes. `wire.rs` has the form in which they travel.
 //!
-//! To add a message, add a variant and a row to `extension.rs`. The compiler then shows where a node
-//! must check and handle it.
+//! To add a message, add a variant and a row to `extension.rs`. The compiler then shows where a
+//! node must check and handle it.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -51,15 +51,17 @@ pub(crate) enum Content {
     TimeoutNow,
     /// Entries to append, or none as a heartbeat (Raft §5.3).
     AppendEntries(Append),
-    /// The answer to an [`AppendEntries`](Self::AppendEntries) that fits, or to the last chunk of a snapshot: the follower's log
-    /// matches the leader's up to `matched`, and is durable up to there.
+    /// The answer to an [`AppendEntries`](Self::AppendEntries) that fits, or to the last chunk of a
+    /// snapshot: the follower's log matches the leader's up to `matched`, and is durable up to
+    /// there.
     AppendAccepted {
         /// The last entry that matches and is durable.
         matched: LogIndex,
         /// The latest round of the leader that the follower has seen.
         round: Round,
     },
-    /// The answer to an [`AppendEntries`](Self::AppendEntries) that does not fit the follower's log.
+    /// The answer to an [`AppendEntries`](Self::AppendEntries) that does not fit the follower's
+    /// log.
     AppendRejected {
         /// The index of the entry before the refused ones, as in the append.
         asked: LogIndex,

@@ -7,9 +7,10 @@
 //! node with a quorum replaces a leader without one, and a node that merely does not hear a leader with a quorum leaves
 //! that leader alone. Logs are not compared: phase 1 fetches what the new leader lacks.
 //!
-//! A leader may hear of a voter that has promised a higher ballot and hears no leader of that ballot. Then the leader
-//! prepares a still higher ballot itself. Otherwise that voter's vote would be missing until the next election. The
-//! same holds for a learner that has made such a promise as a voter: it would refuse all entries.
+//! A leader may hear of a voter that has promised a higher ballot and hears no leader of that
+//! ballot. Then the leader prepares a still higher ballot itself. Otherwise that voter's vote would
+//! be missing until the next election. The same holds for a learner that has made such a promise as
+//! a voter: it would refuse all entries.
 //!
 //! A node raises the ballot that it follows only by what other nodes say of themselves, not by what they say of third
 //! nodes. Otherwise ballots could outbid each other forever.
@@ -301,7 +302,8 @@ impl Election {
                 self.outbid(above);
                 return true;
             }
-            // A learner may follow a later leader. It does not if a quorum has followed this node after its refusal.
+            // A learner may follow a later leader. It does not if a quorum has followed this node
+            // after its refusal.
             let was_refused = self
                 .refused_by_learner
                 .is_some_and(|round| round < self.round);

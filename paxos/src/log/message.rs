@@ -209,8 +209,8 @@ pub struct SnapshotChunk {
 }
 
 impl Content {
-    /// Returns whether a correct node could send this message with this promise and epoch: its numbers leave room to
-    /// count on, and no vote has a later ballot than the promised one.
+    /// Returns whether a correct node could send this message with this promise and epoch: its
+    /// numbers leave room to count on, and no vote has a later ballot than the promised one.
     #[inline(always)]
     pub(crate) fn is_plausible(&self, promised: Ballot, epoch: Epoch) -> bool {
         /// Greater than any number in practice, and far below the greatest `u64`.

@@ -1,8 +1,8 @@
 //! A deterministic simulation of servers under an operator who copies, moves and loses volumes.
 //!
-//! The machine of a node's lifecycle and the three logs are real. Their driver, the stream transport,
-//! the disks and `Admin` are models. The world of `synod-sim` does not fit, because it has one disk
-//! and one process for each id.
+//! The machine of a node's lifecycle and the three logs are real. Their driver, the stream
+//! transport, the disks and `Admin` are models. The world of `synod-sim` does not fit, because it
+//! has one disk and one process for each id.
 //!
 //! ```sh
 //! SYNOD_SEEDS=10000 cargo test --profile long -p synod --lib simulation -- --nocapture

@@ -68,7 +68,8 @@ impl ReservedProposal {
         ticket.0 > 1 << 62
     }
 
-    /// Returns the [`since_protocol`](crate::Encode::since_protocol) of a proposal with this ticket.
+    /// Returns the [`since_protocol`](crate::Encode::since_protocol) of a proposal with this
+    /// ticket.
     #[must_use]
     pub const fn since_protocol(ticket: Ticket) -> u16 {
         match ticket {

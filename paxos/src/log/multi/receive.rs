@@ -1,4 +1,5 @@
-//! Decides whether a message counts: by its numbers, by the storage of its sender, and by its epoch.
+//! Decides whether a message counts: by its numbers, by the storage of its sender, and by its
+//! epoch.
 
 use synod_core::NodeId;
 use synod_core::replication::{

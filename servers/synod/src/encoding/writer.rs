@@ -19,7 +19,8 @@ use super::{FORMAT, VARIANT};
 
 type Result<T = ()> = std::result::Result<T, Error>;
 
-/// A serializer that writes what `rmp_serde` writes, except for [`SOME`](super::SOME), and limits the depth.
+/// A serializer that writes what `rmp_serde` writes, except for [`SOME`](super::SOME), and limits
+/// the depth.
 pub(super) struct Writer {
     pub(super) out: Vec<u8>,
     mode: Mode,

@@ -187,7 +187,8 @@ impl Gate {
                 "{member} has a release of synod that cannot decode `Some(None)` or `Some(())`; {UPGRADE_MEMBER}"
             ));
         }
-        // The announcement also speaks for a member that cannot be asked: it is down, or runs `d84831b1`.
+        // The announcement also speaks for a member that cannot be asked: it is down, or runs
+        // `d84831b1`.
         let name = variant(command).filter(|_| !self.rules.release.variants().is_empty())?;
         let member = contacts.without_command(name)?;
         Some(format!(

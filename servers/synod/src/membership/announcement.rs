@@ -82,7 +82,8 @@ impl Announcement {
         out.freeze()
     }
 
-    /// Reads a sealed announcement. Returns `None` if it is damaged, or has a text that is unfit to dial or to print.
+    /// Reads a sealed announcement. Returns `None` if it is damaged, or has a text that is unfit to
+    /// dial or to print.
     pub(crate) fn open(mut bytes: Bytes) -> Option<Self> {
         let limit = bytes.len();
         let announcement = Self::decode(&mut read_frame(&mut bytes, limit).ok()?.1).ok()?;
@@ -198,8 +199,8 @@ impl View {
 
 /// Returns whether the announcements of its peers show that an empty `node` is not a voter.
 ///
-/// An announcement without data counts, too: `has_data` lags the log, and a peer keeps the voters with which
-/// it has started. A node that starts with other voters can never follow Multi-Paxos.
+/// An announcement without data counts, too: `has_data` lags the log, and a peer keeps the voters
+/// with which it has started. A node that starts with other voters can never follow Multi-Paxos.
 pub(crate) fn is_left_out<'a>(
     node: NodeId,
     announcements: impl Iterator<Item = &'a Announcement>,

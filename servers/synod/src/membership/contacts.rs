@@ -14,7 +14,8 @@ use super::{Announcement, Contact, Release, View};
 use crate::addresses::Names;
 use crate::status::RosterEntry;
 
-/// How long a node counts as running after its last announcement. It sends one every second while it has no link.
+/// How long a node counts as running after its last announcement. It sends one every second while
+/// it has no link.
 const RUNNING: Duration = Duration::from_secs(5);
 
 /// The most nodes that are recorded without being members.
@@ -49,8 +50,8 @@ pub(crate) struct Contacts {
     trusted: Option<u64>,
     /// A reading of each member's clock, in ms since the Unix epoch, and its time on this node.
     clocks: BTreeMap<NodeId, (u64, Instant)>,
-    /// The releases in the announcements that peers have sent since their links were last down. A contact may be
-    /// from before a downgrade, and a node that lists itself as `0.0.0.0` has none.
+    /// The releases in the announcements that peers have sent since their links were last down. A
+    /// contact may be from before a downgrade, and a node that lists itself as `0.0.0.0` has none.
     current: BTreeMap<NodeId, Release>,
     #[cfg(test)]
     pub(super) bug: Option<Bug>,
@@ -219,8 +220,8 @@ impl Contacts {
         if !members.has_members_of(&self.in_log) {
             self.in_log = members.clone();
         }
-        // Uncommitted members count only if the announcement has none, as after an upgrade or an early
-        // crash. A further node would otherwise take its own list for the voters.
+        // Uncommitted members count only if the announcement has none, as after an upgrade or an
+        // early crash. A further node would otherwise take its own list for the voters.
         let committed = Some(status.committed).filter(|it| *it >= self.in_log.index);
         members.index = committed.unwrap_or(LogIndex::START);
         self.adopt(&members);

@@ -1,7 +1,8 @@
 //! The exchange of announcements: which addresses a node asks, when, and what they have replied.
 //!
-//! A node asks a peer when their link is new, when its own announcement has changed, and every second while
-//! they have no link or the peer has an outdated contact. So a healthy cluster exchanges nothing.
+//! A node asks a peer when their link is new, when its own announcement has changed, and every
+//! second while they have no link or the peer has an outdated contact. So a healthy cluster
+//! exchanges nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -138,7 +139,8 @@ impl Gossip {
         during.is_some() && during.as_ref() == self.links.get(&peer)
     }
 
-    /// Returns the latest announcements by address, and a text with the failures of the other addresses.
+    /// Returns the latest announcements by address, and a text with the failures of the other
+    /// addresses.
     pub(super) fn survey(&self) -> (BTreeMap<String, Announcement>, String) {
         let mut announcements = BTreeMap::new();
         let mut failures = String::new();

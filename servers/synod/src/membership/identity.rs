@@ -45,7 +45,8 @@ pub(crate) struct Volume {
 }
 
 impl Setup {
-    /// Returns the stored announcement, unless the log has been lost or exchanged since it was written.
+    /// Returns the stored announcement, unless the log has been lost or exchanged since it was
+    /// written.
     pub(super) fn valid_announcement<'a>(&self, volume: &'a Volume) -> Option<&'a Announcement> {
         let announcement = volume.announcement.as_ref()?;
         let is_valid = match &volume.log {
@@ -109,8 +110,8 @@ impl Setup {
         Ok(contacts)
     }
 
-    /// Returns the announcement of a voter in a cluster that starts from a backup. All voters derive the
-    /// same ids from their names.
+    /// Returns the announcement of a voter in a cluster that starts from a backup. All voters
+    /// derive the same ids from their names.
     pub(crate) fn restored_announcement(&self) -> Announcement {
         let id_of = |name: &str| nine_digits(xxh3_64(name.as_bytes()));
         let mut announcement = Announcement {

@@ -110,7 +110,8 @@ impl Markers {
     }
 }
 
-/// Reads the files beside the log. Peers tell a node the content of a missing or damaged announcement.
+/// Reads the files beside the log. Peers tell a node the content of a missing or damaged
+/// announcement.
 pub(super) fn read(
     path: &DataDirectory,
     log: Option<StoredNode>,

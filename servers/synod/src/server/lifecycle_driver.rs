@@ -1,4 +1,5 @@
-//! The loop that carries out the outputs of [`Lifecycle`]. It decides nothing, and waits for no write.
+//! The loop that carries out the outputs of [`Lifecycle`]. It decides nothing, and waits for no
+//! write.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};

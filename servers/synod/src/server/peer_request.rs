@@ -16,8 +16,8 @@ use crate::runtime::{Runtime, lock};
 use crate::verification::BUSY;
 use crate::wire::CHUNK_TIMEOUT;
 
-// The words with which requests begin. No announcement begins with one, so a release that does not know a
-// word closes the connection. A change of the digest's definition needs a new word.
+// The words with which requests begin. No announcement begins with one, so a release that does not
+// know a word closes the connection. A change of the digest's definition needs a new word.
 const DIGEST: &[u8] = b"digest 2";
 const EARLIER_DIGEST: &[u8] = b"digest 1";
 const SNAPSHOT_PART: &[u8] = b"repair 1";
@@ -40,7 +40,8 @@ pub(super) enum PeerRequest {
         number: u64,
         part: Part,
     },
-    /// Commands, each with the sender's reading of it. The answer has the receiver's reading of both.
+    /// Commands, each with the sender's reading of it. The answer has the receiver's reading of
+    /// both.
     Readings(Vec<(Bytes, Bytes)>),
 }
 

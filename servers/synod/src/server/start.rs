@@ -15,7 +15,8 @@
 //!
 //! A phase owns its files and ports, so an error or a dropped future releases them. A failed start
 //! also waits for its tasks as a shutdown does, by [`InUse`], so that the next attempt finds the
-//! ports free. A further step that can fail therefore needs only a `?`, in any phase before the last.
+//! ports free. A further step that can fail therefore needs only a `?`, in any phase before the
+//! last.
 
 mod checked;
 mod joined;

@@ -205,7 +205,8 @@ async fn old_and_new_nodes_start_with_the_list_of_five() {
     .await;
 }
 
-/// An announcement lags the log, so the members of a cluster with data may answer as node 1 does here.
+/// An announcement lags the log, so the members of a cluster with data may answer as node 1 does
+/// here.
 #[tokio::test]
 async fn a_further_node_joins_founders_that_show_no_data_yet() {
     on_all(|protocol| async move {

@@ -172,7 +172,8 @@ fn admits_new<T: ReplicaNode>(
         return counts;
     };
     if let Some(answer) = known.and_then(|known| stranger(node, known)) {
-        // Safe before any write: the answer repeats a storage id that the peer has announced itnode.
+        // Safe before any write: the answer repeats a storage id that the peer has announced
+        // itself.
         node.replica_mut().send_now(from, answer);
     }
     node.replica_mut().drop_message();

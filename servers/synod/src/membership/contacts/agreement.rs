@@ -36,7 +36,8 @@ impl Contacts {
             .members()
             .chain(self.in_log.members());
         let others = members.filter(|it| *it != own.node).filter_map(|node| {
-            // A member with a link and without a new announcement may have restarted with any release.
+            // A member with a link and without a new announcement may have restarted with any
+            // release.
             let is_known = |_: &_| self.current.contains_key(&node) || !self.linked.contains(&node);
             let build = self.release(node).filter(is_known).map(Release::build);
             (build != Some(own.release.build())).then(|| (node, build.flatten().cloned()))
@@ -57,7 +58,8 @@ impl Contacts {
         Some(self.label(member))
     }
 
-    /// Returns the label of a peer that has a link and no announcement, as a node of `4cfb0ae` does, if that `matters`.
+    /// Returns the label of a peer that has a link and no announcement, as a node of `4cfb0ae`
+    /// does, if that `matters`.
     pub(crate) fn without_announcement(&self, matters: impl FnOnce() -> bool) -> Option<String> {
         let peer = self
             .linked

@@ -179,7 +179,8 @@ impl Lifecycle {
             None => true,
         });
 
-        // An announcement from the founding has no contacts, so a founder may be at any listed address.
+        // An announcement from the founding has no contacts, so a founder may be at any listed
+        // address.
         let own = &self.contacts.own().own.address;
         let mut listed = self.contacts.listed.values().filter(|it| *it != own);
         let lacks_announcement =

@@ -89,7 +89,8 @@ impl<L: Log> Joined<L> {
 /// Gives the log of an empty node the voters that it has learned from its peers.
 fn with_first_voters(builders: Builders, voters: &[NodeId], settings: &Settings) -> Builders {
     if settings.name.is_none() && (settings.join || !voters.is_empty()) {
-        // These voters are the list, which the builders have, unless the application has adjusted them.
+        // These voters are the list, which the builders have, unless the application has adjusted
+        // them.
         builders
     } else {
         builders.voters(voters)

@@ -1,4 +1,5 @@
-//! The last phase of a start, which cannot fail: the tasks of the server run, and clients get answers.
+//! The last phase of a start, which cannot fail: the tasks of the server run, and clients get
+//! answers.
 
 use std::sync::{Arc, OnceLock};
 
