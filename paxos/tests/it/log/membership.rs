@@ -5,8 +5,8 @@ use synod_core::{Change, Role};
 use synod_paxos::log::{Body, Epoch, Message};
 use synod_quorum::{PaxosQuorums, Quorum};
 
-use super::cluster::{Actions, led, led_with, ms, n};
-use super::solo::{Peers, Solo, page, promise};
+use super::cluster::{Actions, i, led, led_with, ms, n};
+use super::solo::{Peers, Solo, b, page, promise};
 
 /// A node uses a configuration when it learns that it is chosen, and not earlier. One that another
 /// ballot replaces never has an effect.
@@ -41,6 +41,25 @@ fn a_configuration_counts_when_it_is_chosen() {
 fn flexible(one: usize, two: usize) -> PaxosQuorums {
     let count = |need| Quorum::count(need, (1..=4).map(n)).unwrap();
     PaxosQuorums::new(&count(one), &count(two)).unwrap()
+}
+
+/// The leader would win back a voter with a higher promise, but it could not prepare a new ballot.
+#[test]
+fn a_leader_without_a_quorum_of_phase_1_keeps_its_ballot() {
+    let mut cluster = led_with(4, |builder| builder.quorums(flexible(4, 2)));
+    let prepare = Message {
+        generation: cluster.status(4).generation,
+        ballot: b(1_000, 4),
+        epoch: Epoch(0),
+        body: Body::Prepare { after: i(0) },
+    };
+    cluster.forge(4, 3, prepare);
+    assert_eq!(cluster.status(3).era, 1_000);
+    cluster.crash(4);
+    let start = cluster.now;
+    cluster.run(ms(2000));
+    assert_eq!(cluster.ballots_since(start), 0);
+    cluster.commit(1, "two are enough");
 }
 
 /// Four nodes, with three for phase 1 and two for phase 2. Two may be down while the leader runs.
