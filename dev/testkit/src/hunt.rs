@@ -1,5 +1,6 @@
 //! The hunt for planted bugs in the simulator, which shows that its checks can fail.
 
+use core::cell::OnceCell;
 use core::fmt::Debug;
 use core::time::Duration;
 use std::env;
@@ -19,6 +20,8 @@ pub struct Hunt<S, A> {
     name: String,
     planted: Simulation<S, A>,
     clean: Simulation<S, A>,
+    /// The failure on the first base of fresh seeds. To find it again would take up to a minute.
+    found: OnceCell<Box<Failure>>,
 }
 
 impl<S: SystemUnderTest, A: ScenarioFactory<S>> Hunt<S, A> {
@@ -28,6 +31,7 @@ impl<S: SystemUnderTest, A: ScenarioFactory<S>> Hunt<S, A> {
             name: format!("{bug:?}"),
             planted: simulation(Some(bug)),
             clean: simulation(None),
+            found: OnceCell::new(),
         }
     }
 
@@ -46,6 +50,7 @@ impl<S: SystemUnderTest, A: ScenarioFactory<S>> Hunt<S, A> {
         let bases = crate::number_from_env("SYNOD_BASES").unwrap_or(1);
         let on_base = |number| self.first_failure(Campaign::new(&base(number), budget));
         let (mut seeds, failures): (Vec<_>, Vec<_>) = (0..bases).map(on_base).unzip();
+        self.found.get_or_init(|| failures[0].clone());
         seeds.sort_unstable();
         let mut rules = Vec::from_iter(failures.iter().map(|failure| failure.breach.rule));
         rules.sort_unstable();
@@ -58,15 +63,17 @@ impl<S: SystemUnderTest, A: ScenarioFactory<S>> Hunt<S, A> {
 
     /// Asserts that the shrinker reduces a failure to a much smaller one that violates the same
     /// invariant. Some failures stay large within its budget, since each removed incident changes
-    /// all later events. One of twenty is enough.
+    /// all later events. One of twenty is enough. The first one is that of an earlier call of
+    /// [`find_on_fresh_seeds`](Self::find_on_fresh_seeds), if there was one.
     pub fn assert_shrinks(&self) {
-        let is_small = (0..20).any(|number| self.shrinks(&base(number)));
+        let on_base = |number| self.first_failure(Campaign::new(&base(number), BUDGET)).1;
+        let is_small = self.shrinks(self.found.get_or_init(|| on_base(0)))
+            || (1..20).any(|number| self.shrinks(&on_base(number)));
         assert!(is_small, "{} stays large on each of 20 seeds", self.name);
     }
 
-    /// Finds a failure, reduces it, and repeats the reduced run. Returns whether it became small.
-    fn shrinks(&self, base: &str) -> bool {
-        let (_, failure) = self.first_failure(Campaign::new(base, BUDGET));
+    /// Reduces a failure, and repeats the reduced run. Returns whether it became small.
+    fn shrinks(&self, failure: &Failure) -> bool {
         let seed = failure.plan.seed;
         // A limit of time would make the result depend on the load of the machine.
         let effort = ShrinkBudget {

@@ -22,6 +22,13 @@ const BY_STORY: [Bug; 3] = [
 /// them (`tests/it/log/leases.rs`).
 const BY_NAME: [Bug; 3] = [Bug::LeaseFromAnswer, Bug::GrantNotKept, Bug::GrantForgotten];
 
+/// The bugs whose failures must also shrink to the few incidents that they need.
+const SHRUNK: [Bug; 3] = [
+    Bug::MajorityMinusOne,
+    Bug::FirstVoteWins,
+    Bug::ReadUnconfirmed,
+];
+
 fn hunt(bug: Bug) -> Hunt<Cluster, Kv> {
     let fast = Bug::FAST.contains(&bug);
     let focus = None;
@@ -37,11 +44,12 @@ fn hunt(bug: Bug) -> Hunt<Cluster, Kv> {
 }
 
 #[test]
-fn each_planted_bug_is_found() {
+fn each_planted_bug_is_found_and_a_failure_shrinks() {
     let all = Bug::ALL.into_iter().chain(Bug::FAST);
     let frequent = all.filter(|bug| !BY_NAME.contains(bug) && !BY_STORY.contains(bug));
     for bug in selected(frequent) {
-        for breach in hunt(bug).find_on_fresh_seeds(BUDGET) {
+        let hunt = hunt(bug);
+        for breach in hunt.find_on_fresh_seeds(BUDGET) {
             // With this threshold, the rule returns two values only where none can have been
             // chosen. That breaks no log, but an assertion in the code that there is one value.
             let is_asserted = bug == Bug::LeastThreshold;
@@ -51,17 +59,8 @@ fn each_planted_bug_is_found() {
             let is_seen = is_asserted || is_refused || breach.rule != NO_PANIC;
             assert!(is_seen, "{bug:?} breaks a rule: {breach:?}");
         }
-    }
-}
-
-#[test]
-fn a_failure_shrinks_to_what_it_needs() {
-    let bugs = [
-        Bug::MajorityMinusOne,
-        Bug::FirstVoteWins,
-        Bug::ReadUnconfirmed,
-    ];
-    for bug in bugs {
-        hunt(bug).assert_shrinks();
+        if SHRUNK.contains(&bug) {
+            hunt.assert_shrinks();
+        }
     }
 }

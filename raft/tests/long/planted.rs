@@ -10,6 +10,13 @@ use crate::cluster::Cluster;
 use crate::options::strain_leases;
 use crate::seeds::changing_voters;
 
+/// The bugs whose failures must also shrink to the few incidents that they need.
+const SHRUNK: [Bug; 3] = [
+    Bug::MajorityMinusOne,
+    Bug::VoteNotPersisted,
+    Bug::ReadUnconfirmed,
+];
+
 fn hunt(bug: Bug) -> Hunt<Cluster, Kv> {
     Hunt::new(bug, |bug| {
         let cluster = Cluster {
@@ -21,9 +28,13 @@ fn hunt(bug: Bug) -> Hunt<Cluster, Kv> {
 }
 
 #[test]
-fn each_planted_bug_is_found() {
+fn each_planted_bug_is_found_and_a_failure_shrinks() {
     for bug in selected(Bug::ALL) {
-        hunt(bug).find_on_fresh_seeds(BUDGET);
+        let hunt = hunt(bug);
+        hunt.find_on_fresh_seeds(BUDGET);
+        if SHRUNK.contains(&bug) {
+            hunt.assert_shrinks();
+        }
     }
 }
 
@@ -69,17 +80,5 @@ fn bugs_in_leases_are_found() {
             breach.rule,
             "a read sees what was committed before it was asked"
         );
-    }
-}
-
-#[test]
-fn a_failure_shrinks_to_what_it_needs() {
-    let bugs = [
-        Bug::MajorityMinusOne,
-        Bug::VoteNotPersisted,
-        Bug::ReadUnconfirmed,
-    ];
-    for bug in bugs {
-        hunt(bug).assert_shrinks();
     }
 }

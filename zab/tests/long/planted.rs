@@ -7,6 +7,13 @@ use synod_zab::planted::Bug;
 
 use crate::cluster::Cluster;
 
+/// The bugs whose failures must also shrink to the few incidents that they need.
+const SHRUNK: [Bug; 3] = [
+    Bug::MajorityMinusOne,
+    Bug::EpochNotPersisted,
+    Bug::ReadUnconfirmed,
+];
+
 fn hunt(bug: Bug) -> Hunt<Cluster, Kv> {
     Hunt::new(bug, |bug| {
         let cluster = Cluster {
@@ -18,20 +25,12 @@ fn hunt(bug: Bug) -> Hunt<Cluster, Kv> {
 }
 
 #[test]
-fn each_planted_bug_is_found() {
+fn each_planted_bug_is_found_and_a_failure_shrinks() {
     for bug in selected(Bug::ALL) {
-        hunt(bug).find_on_fresh_seeds(BUDGET);
-    }
-}
-
-#[test]
-fn a_failure_shrinks_to_what_it_needs() {
-    let bugs = [
-        Bug::MajorityMinusOne,
-        Bug::EpochNotPersisted,
-        Bug::ReadUnconfirmed,
-    ];
-    for bug in bugs {
-        hunt(bug).assert_shrinks();
+        let hunt = hunt(bug);
+        hunt.find_on_fresh_seeds(BUDGET);
+        if SHRUNK.contains(&bug) {
+            hunt.assert_shrinks();
+        }
     }
 }
