@@ -9,6 +9,8 @@ use synod_core::{DecodeError, frame};
 /// The size of the buffer that each connection has, in bytes.
 const BUFFER: usize = 64 << 10;
 
+const ZEROS: &[u8] = &[0; 4096];
+
 /// A reader of frames. Put bytes into [`space`](Self::space), report them with
 /// [`filled`](Self::filled), and take frames with [`next`](Self::next).
 ///
@@ -115,7 +117,11 @@ impl Large {
             // Grows with the arrived bytes, so a false length in a header costs no memory.
             let len = self.total.min((self.filled * 2).max(BUFFER));
             self.bytes.reserve_exact(len - self.filled);
-            self.bytes.resize(len, 0);
+            // Without optimisation, `resize` would write one byte at a time.
+            while self.bytes.len() < len {
+                let missing = ZEROS.len().min(len - self.bytes.len());
+                self.bytes.extend_from_slice(&ZEROS[..missing]);
+            }
         }
         &mut self.bytes[self.filled..]
     }
