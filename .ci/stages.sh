@@ -184,15 +184,16 @@ stage_figures() {
 
 # Each fuzz target gets the inputs in `dev/fuzz/seeds`, without a fuzzer.
 stage_fuzz_inputs() {
-    apt g++ c++
-    cargo run --manifest-path dev/fuzz/Cargo.toml --example replay
+    cargo run --manifest-path dev/fuzz/Cargo.toml --example replay --no-default-features
 }
 
 # The explorations, each campaign on fresh seeds, and the hunts for planted bugs.
 stage_long() {
     # This is `cargo long-tests` under the name of the profile `test`. Under another name, cargo builds all foreign crates again.
+    # One unit for each crate lets the compiler inline across modules.
     checked cargo test --workspace --test long --no-fail-fast \
-        --config profile.test.opt-level=2 --config 'profile.test.package."*".opt-level=0'
+        --config profile.test.opt-level=2 --config profile.test.codegen-units=1 \
+        --config 'profile.test.package."*".opt-level=0'
 }
 
 # 500 clusters on other seeds, for each campaign that names rare events. So many clusters must reach those events.
