@@ -28,6 +28,9 @@ const RESOLVE: Duration = Duration::from_secs(30);
 /// The extra delay before dialling of the node that does not confirm connections.
 const HEAD_START: Duration = Duration::from_millis(50);
 
+/// The time in which a live peer notices the end of a link, and opens a connection of its own.
+const REACTION: Duration = Duration::from_millis(5);
+
 /// One attempt to reach a peer at the address that the table had when the attempt began.
 pub(crate) struct Dialler<'a, M> {
     shared: &'a Shared<M>,
@@ -45,7 +48,7 @@ impl<'a, M> Dialler<'a, M> {
         let probe = pin!(async {
             // Without a backoff, the attempt comes first, and the probe follows its failure.
             let peer = self.target.peer;
-            if !backoff.is_zero() && self.shared.begins_probe(peer) && self.is_refused().await {
+            if !backoff.is_zero() && self.shared.begins_probe(peer) && self.is_gone().await {
                 self.shared.report_gone(peer);
             }
             pending::<()>().await;
@@ -54,6 +57,19 @@ impl<'a, M> Dialler<'a, M> {
         timeout(&*self.shared.clock, backoff, select(outdated, probe))
             .await
             .is_err()
+    }
+
+    /// Returns whether the target refuses a new stream, and opens none itself. A live node does so
+    /// at the end of a link, also while the proxy in front of it restarts. Its probe names no sender,
+    /// so any pending handshake counts: a wrong guess only leaves the machine to its time-out.
+    async fn is_gone(&self) -> bool {
+        let began = self.shared.clock.now();
+        if !self.is_refused().await {
+            return false;
+        }
+        let round_trip = self.shared.clock.now().since(began);
+        self.shared.sleep(REACTION + round_trip).await;
+        self.shared.handshakes.is_empty()
     }
 
     /// Returns whether the target refuses a new stream, or closes it at once as a proxy does for an

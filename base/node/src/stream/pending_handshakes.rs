@@ -101,6 +101,10 @@ impl PendingHandshakes {
             }
         }
     }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        lock(&self.0).entries.is_empty()
+    }
 }
 
 impl Pending {

@@ -18,6 +18,7 @@ use super::event::Counters;
 use super::hello::NEWEST;
 use super::inbound::Inbound;
 use super::outbound::{Outbound, OutboundLimits};
+use super::pending_handshakes::PendingHandshakes;
 use super::successor::Successor;
 use super::table::{Entry, LinkState, Need, Table, Target};
 use super::{Hello, LinkEnd, Network, Refusal, Security, StreamConfig, TransportEvent};
@@ -37,6 +38,7 @@ pub(crate) struct Shared<M> {
     pub(crate) network: Mutex<Option<Arc<dyn Network>>>,
     pub(crate) security: Arc<dyn Security>,
     pub(crate) table: Mutex<Table>,
+    pub(crate) handshakes: PendingHandshakes,
     pub(crate) inbound: Inbound<M>,
     pub(crate) stats: Counters,
     pub(crate) supervisor: AtomicWaker,
@@ -64,6 +66,7 @@ impl<M> Shared<M> {
             boot: RandomState::new().hash_one(config.node),
             inbound: Inbound::new(config.limits.inbound_bytes, config.limits.inbound_frames),
             table: Mutex::new(table),
+            handshakes: PendingHandshakes::default(),
             stats: Counters::default(),
             supervisor: AtomicWaker::new(),
             is_attached: AtomicBool::new(false),

@@ -14,7 +14,7 @@ use synod_time::timeout;
 use super::connection::Connection;
 use super::dialler::Dialler;
 use super::handshake::{answer, dial};
-use super::pending_handshakes::{PendingHandshakes, host};
+use super::pending_handshakes::host;
 use super::renewal::renewed;
 use super::shared::Shared;
 use super::table::Entry;
@@ -38,7 +38,6 @@ pub(crate) async fn supervise<M: Decode + Send + 'static>(
     let mut tasks = Tasks::new();
     let network = lock(&shared.network).clone();
     if let Some(network) = network {
-        let handshakes = Arc::new(PendingHandshakes::default());
         let mut incoming = pin!(accepting(&shared, network));
         poll_fn(|cx| {
             shared.supervisor.register(cx.waker());
@@ -49,7 +48,7 @@ pub(crate) async fn supervise<M: Decode + Send + 'static>(
                 let Poll::Ready(Some(it)) = incoming.as_mut().poll_next(cx) else {
                     break;
                 };
-                tasks.push(accept(&shared, &handshakes, it));
+                tasks.push(accept(&shared, it));
                 if round == ACCEPTS {
                     cx.waker().wake_by_ref();
                 }
@@ -146,10 +145,9 @@ async fn keep_linked<M: Decode + Send + 'static>(
 /// aborted.
 fn accept<M: Decode + Send + 'static>(
     shared: &Arc<Shared<M>>,
-    handshakes: &Arc<PendingHandshakes>,
     incoming: Incoming,
 ) -> BoxFuture<'static, ()> {
-    let (shared, handshakes) = (Arc::clone(shared), Arc::clone(handshakes));
+    let shared = Arc::clone(shared);
     let (most, max_peers) = (
         shared.config.limits.pending_handshakes,
         shared.config.limits.peers,
@@ -157,6 +155,7 @@ fn accept<M: Decode + Send + 'static>(
     let (handle, registration) = AbortHandle::new_pair();
     let Incoming { stream, remote } = incoming;
     let is_peer = lock(&shared.table).has_host(host(&remote));
+    let handshakes = &shared.handshakes;
     let (id, stream) = handshakes.enter((stream, &remote), handle, most, is_peer);
     Box::pin(async move {
         let incoming = Incoming {
@@ -173,7 +172,8 @@ fn accept<M: Decode + Send + 'static>(
             }
         };
         let outcome = Abortable::new(handshake, registration).await;
-        handshakes.leave(id, matches!(outcome, Ok(Some(_))), max_peers);
+        let is_linked = matches!(outcome, Ok(Some(_)));
+        shared.handshakes.leave(id, is_linked, max_peers);
         match outcome {
             Ok(Some((guard, stream))) => {
                 let stream = renewed(&guard, stream, None);

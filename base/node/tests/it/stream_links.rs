@@ -97,6 +97,21 @@ async fn a_driver_hears_a_second_time_of_a_link_only_if_the_peer_is_gone() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_peer_that_refuses_connections_and_opens_its_own_is_not_gone() {
+    for (own, peer, age) in [(1, 2, 0), (1, 2, 10), (2, 1, 0), (2, 1, 10)] {
+        let (hub, mut node) = alone(config(own, &[]).peer(NodeId(peer), "ended proxy"));
+        let other = Node::start(&hub, config(peer, &[own]));
+        node.transport.attach();
+        other.transport.attach();
+        node.up(peer).await;
+        sleep(Duration::from_secs(age)).await;
+        hub.cut_all();
+        node.down(peer).await;
+        node.up(peer).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_peer_that_comes_back_replaces_its_half_open_predecessor() {
     for keeper in [2, 0] {
         let (hub, mut one) = alone(config(1, &[keeper]));
