@@ -66,6 +66,7 @@ async fn a_server_prints_every_message_of_its_page() {
         peers::older_copy,
         peers::other_clusters,
         peers::missing_address,
+        peers::checked_port,
         slow_query,
     ];
     assert_printed("messages.md", &scenes, KINDS).await;

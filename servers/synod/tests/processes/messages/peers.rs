@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use synod::core::Change;
 use synod::{NodeId, Protocol, Server, ServerBuilder};
+use tokio::net::TcpStream;
 
 use super::{cluster, copy, refused, start, stops};
 use crate::pods::{Log, Pods};
@@ -229,4 +230,11 @@ pub(super) async fn missing_address(log: Log) {
     let added = server.node().reconfigure(Change::AddLearner(NodeId(4)));
     added.await.unwrap();
     log.says(&["has no address of node 4"]).await;
+}
+
+pub(super) async fn checked_port(log: Log) {
+    let site = Site::new(1);
+    let _servers = cluster(&log, &site).await;
+    drop(TcpStream::connect(site.address(1)).await.unwrap());
+    log.says(&["no link to an unidentified peer"]).await;
 }
