@@ -1,7 +1,7 @@
 //! Dialling a peer: the backoff, and the race between its addresses.
 
 use alloc::sync::Arc;
-use core::future::{pending, poll_fn};
+use core::future::poll_fn;
 use core::pin::pin;
 use core::task::Poll;
 use core::time::Duration;
@@ -44,32 +44,35 @@ impl<'a, M> Dialler<'a, M> {
 
     /// Waits for the backoff of the target. Returns `false` if it must no longer be dialled.
     pub(crate) async fn wait(&self) -> bool {
-        let backoff = self.backoff();
-        let probe = pin!(async {
-            // Without a backoff, the attempt comes first, and the probe follows its failure.
-            let peer = self.target.peer;
-            if !backoff.is_zero() && self.shared.begins_probe(peer) && self.is_gone().await {
-                self.shared.report_gone(peer);
+        let (clock, backoff) = (&*self.shared.clock, self.backoff());
+        let ends = clock.now() + backoff;
+        let mut outdated = pin!(self.until(Target::outdated));
+        // Without a backoff, the attempt comes first, and the probe follows its failure.
+        if !backoff.is_zero() && self.shared.begins_probe(self.target.peer) {
+            let probe = pin!(self.probe(backoff.min(HEAD_START)));
+            if let Either::Left(_) = select(outdated.as_mut(), probe).await {
+                return false;
             }
-            pending::<()>().await;
-        });
-        let outdated = pin!(self.until(Target::outdated));
-        timeout(&*self.shared.clock, backoff, select(outdated, probe))
-            .await
-            .is_err()
+        }
+        let rest = ends.since(clock.now());
+        timeout(clock, rest, outdated).await.is_err()
     }
 
-    /// Returns whether the target refuses a new stream, and opens none itself. A live node does so
-    /// at the end of a link, also while the proxy in front of it restarts. Its probe names no sender,
-    /// so any pending handshake counts: a wrong guess only leaves the machine to its time-out.
-    async fn is_gone(&self) -> bool {
-        let began = self.shared.clock.now();
-        if !self.is_refused().await {
-            return false;
+    /// Reports the target as gone if it refuses a new stream within `limit`, and opens none itself.
+    /// A live node opens one at the end of a link, also while the proxy in front of it restarts.
+    /// Its probe names no sender, so any pending handshake counts: a wrong guess only leaves the
+    /// machine to its time-out.
+    async fn probe(&self, limit: Duration) {
+        let clock = &*self.shared.clock;
+        let began = clock.now();
+        if !matches!(timeout(clock, limit, self.is_refused()).await, Ok(true)) {
+            return;
         }
-        let round_trip = self.shared.clock.now().since(began);
+        let round_trip = clock.now().since(began);
         self.shared.sleep(REACTION + round_trip).await;
-        self.shared.handshakes.is_empty()
+        if self.shared.handshakes.is_empty() {
+            self.shared.report_gone(self.target.peer);
+        }
     }
 
     /// Returns whether the target refuses a new stream, or closes it at once as a proxy does for an
@@ -81,8 +84,7 @@ impl<'a, M> Dialler<'a, M> {
             let addresses = self.resolve().await.map_err(io::Error::other)?;
             self.connect(&addresses).await?.read_exact(&mut [0]).await
         };
-        let read = timeout(&*self.shared.clock, HEAD_START, read).await;
-        let kind = read.ok().and_then(Result::err).map(|error| error.kind());
+        let kind = read.await.err().map(|error| error.kind());
         matches!(
             kind,
             Some(ConnectionRefused | ConnectionReset | UnexpectedEof)

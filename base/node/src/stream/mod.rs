@@ -44,9 +44,10 @@
 //!
 //! When a link ends, a transport that [serves a driver](synod_core::Transport::attach) probes the
 //! peer with an empty connection, which a live peer reports as a failed handshake. If the peer refuses
-//! it, and opens no connection of its own within a round trip and 5 ms, the transport reports
-//! `Link::Down` a second time. So the machine can tell an ended process from a connection that a
-//! proxy has closed.
+//! it, and no handshake of an incoming connection is pending a round trip and 5 ms later, the
+//! transport reports `Link::Down` a second time. So the machine can tell an ended process from a
+//! connection that a proxy has closed. A live peer looks ended, too, if its own connection arrives
+//! later or not at all, and that can cause an election.
 //!
 //! Another process with the peer's id gets the link only when the old connection has ended, or has
 //! been silent for 500 ms after a ping. If the ping is answered, the peer runs twice, and the second

@@ -72,9 +72,17 @@ async fn a_cut_connection_is_made_anew_under_a_new_name() {
 #[tokio::test(start_paused = true)]
 async fn a_driver_hears_a_second_time_of_a_link_only_if_the_peer_is_gone() {
     // The node with the lower id waits before it dials, and so does each after a short link.
-    for (own, peer, age) in [(1, 2, 0), (1, 2, 10), (2, 1, 0), (2, 1, 10)] {
+    // The report may take longer than the backoff.
+    for (own, peer, age, backoff_ms) in [
+        (1, 2, 0, 50),
+        (1, 2, 10, 50),
+        (2, 1, 0, 50),
+        (2, 1, 10, 50),
+        (2, 1, 10, 2),
+    ] {
         let hub = Hub::default();
-        let mut node = Node::start(&hub, config(own, &[peer]));
+        let (least, most) = (Duration::from_millis(backoff_ms), Duration::from_secs(2));
+        let mut node = Node::start(&hub, config(own, &[peer]).backoff(least, most));
         let other = Node::start(&hub, config(peer, &[own]));
         node.transport.attach();
         node.up(peer).await;
