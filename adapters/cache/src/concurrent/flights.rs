@@ -53,6 +53,7 @@ impl<K: Eq, V> Flights<K, V> {
     }
 
     /// Removes the flight of a key. Its waiters still get its outcome: their calls began before this one.
+    #[inline]
     pub(super) fn revoke<Q: Eq + ?Sized>(&mut self, hash: u64, key: &Q)
     where
         K: Borrow<Q>,

@@ -12,6 +12,7 @@ use synod_time::{Clock, Instant, TimeSource, timeout_at};
 use super::counters::Counter;
 use super::error::LoadError;
 use super::flights::Outcome;
+use super::shard::Removed;
 use super::state::State;
 use crate::planted::planted;
 
@@ -72,15 +73,16 @@ impl<K: Hash + Eq + Clone, V: Clone, C: TimeSource> Load<K, V, C> {
         let mut flights = state.lock(shard);
         let valid = flights.finish(hash, self.number);
         let valid = valid.or_else(|| planted!(LoadAlwaysStores).then(|| self.key.clone()));
-        let removed = valid.map(|key| shard.put(hash, key, entry.take()));
+        let mut removed = Removed::default();
+        let stored = valid.map(|key| shard.put(hash, key, entry.take(), &mut removed));
         drop(flights);
         // The waiters come first, since the listener may panic or read this key.
         self.publish(Some(Outcome::Loaded {
             value: value.clone(),
             expires: lifetime.map(|lifetime| self.began + lifetime),
         }));
-        match removed {
-            Some(removed) => self.state.notify(removed),
+        match stored {
+            Some(()) => self.state.notify_put(removed),
             None => self.state.counters.add(Counter::DiscardedLoads),
         }
     }

@@ -3,6 +3,7 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::borrow::Borrow;
+use core::mem::replace;
 use core::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::Mutex;
 
@@ -68,8 +69,22 @@ impl<V> Entry<V> {
     }
 }
 
-/// The entries that one call has removed.
-pub(super) type Removed<K, V> = Vec<(K, Entry<V>, Cause)>;
+/// The entries that one insertion has removed. It allocates only for a second entry.
+pub(super) struct Removed<K, V> {
+    pub(super) earlier: Vec<(K, Entry<V>, Cause)>,
+    pub(super) last: Option<(K, Entry<V>, Cause)>,
+    next_cause: Cause,
+}
+
+impl<K, V> Default for Removed<K, V> {
+    fn default() -> Self {
+        Self {
+            earlier: Vec::new(),
+            last: None,
+            next_cause: Cause::Replaced,
+        }
+    }
+}
 
 pub(super) type Entries<K, V> = Cache<Hashed<K>, Entry<V>, Hooks, FixedState, Hooks>;
 
@@ -96,18 +111,19 @@ impl<K: Eq + Clone, V: Clone> Shard<K, V> {
 
     /// Stores an entry. Without one, it removes the earlier value, which must not be served after a
     /// later one was seen. The caller holds the lock of the flights.
-    pub(super) fn put(&self, hash: u64, key: K, entry: Option<Entry<V>>) -> Removed<K, V> {
-        let Some(entry) = entry else {
-            return Removed::from_iter(self.remove_if(hash, &key, |_| true));
-        };
+    #[inline]
+    pub(super) fn put(
+        &self,
+        hash: u64,
+        key: K,
+        entry: Option<Entry<V>>,
+        removed: &mut Removed<K, V>,
+    ) {
         let entries = &self.entries;
-        let mut removed = Removed::new();
-        // The hook has no cause, but after a replacement its first call is for the earlier value.
-        match entries.replace_with_lifecycle(Hashed { hash, key }, entry, false, &mut removed) {
-            Ok(()) => removed[0].2 = Cause::Replaced,
-            Err((key, entry)) => entries.insert_with_lifecycle(key, entry, &mut removed),
+        match entry {
+            Some(entry) => entries.insert_with_lifecycle(Hashed { hash, key }, entry, removed),
+            None => removed.last = self.remove_if(hash, &key, |_| true),
         }
-        removed
     }
 
     /// Delays the next refresh of an entry. The caller holds the lock of the flights.
@@ -148,7 +164,16 @@ impl<K, V> Weighter<K, Entry<V>> for Hooks {
 impl<K, V> Lifecycle<Hashed<K>, Entry<V>> for Hooks {
     type RequestState = Removed<K, V>;
 
+    // `quick_cache` calls this hook before each eviction, and not before a replacement.
+    fn before_evict(&self, removed: &mut Removed<K, V>, _: &Hashed<K>, _: &mut Entry<V>) {
+        removed.next_cause = Cause::Evicted;
+    }
+
+    #[inline]
     fn on_evict(&self, removed: &mut Removed<K, V>, hashed: Hashed<K>, entry: Entry<V>) {
-        removed.push((hashed.key, entry, Cause::Evicted));
+        let cause = replace(&mut removed.next_cause, Cause::Replaced);
+        if let Some(earlier) = removed.last.replace((hashed.key, entry, cause)) {
+            removed.earlier.push(earlier);
+        }
     }
 }

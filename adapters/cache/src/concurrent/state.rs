@@ -17,7 +17,7 @@ use super::counters::{Counter, Counters};
 use super::flights::Flights;
 use super::hashed::{Hashed, Probe};
 use super::settings::Concurrent;
-use super::shard::{Entries, Entry, Found, Shard, Times};
+use super::shard::{Entries, Entry, Found, Removed, Shard, Times};
 use crate::error::TooHeavy;
 use crate::hasher::KeyHasher;
 use crate::planted::planted;
@@ -80,6 +80,7 @@ impl<K: Hash + Eq + Clone, V: Clone, C: TimeSource> State<K, V, C> {
     }
 
     /// Locks a shard. The first caller after `invalidate_all` empties the shard.
+    #[inline]
     pub(super) fn lock<'a>(&self, shard: &'a Shard<K, V>) -> MutexGuard<'a, Flights<K, V>> {
         let mut flights = shard.flights.lock().unwrap_or_else(PoisonError::into_inner);
         let generation = self.generation.load(SeqCst);
@@ -140,9 +141,10 @@ impl<K: Hash + Eq + Clone, V: Clone, C: TimeSource> State<K, V, C> {
         if !planted!(InsertionKeepsLoad) {
             flights.revoke(hash, &key);
         }
-        let removed = shard.put(hash, key, entry.ok().flatten());
+        let mut removed = Removed::default();
+        shard.put(hash, key, entry.ok().flatten(), &mut removed);
         drop(flights);
-        self.notify(removed);
+        self.notify_put(removed);
         result
     }
 
@@ -155,6 +157,7 @@ impl<K: Hash + Eq + Clone, V: Clone, C: TimeSource> State<K, V, C> {
     }
 
     /// Returns the entry for a value, or `None` if it has expired already. `born` is its beginning and its time-to-live.
+    #[inline]
     pub(super) fn prepare(
         &self,
         hash: u64,
@@ -186,7 +189,19 @@ impl<K: Hash + Eq + Clone, V: Clone, C: TimeSource> State<K, V, C> {
         Ok((!entry.is_expired(now)).then_some(entry))
     }
 
+    /// Passes the entries that `Shard::put` has removed to [`notify`](Self::notify).
+    #[inline]
+    pub(super) fn notify_put(&self, mut removed: Removed<K, V>) {
+        if removed.earlier.is_empty() {
+            self.notify(removed.last);
+        } else {
+            removed.earlier.extend(removed.last);
+            self.notify(removed.earlier);
+        }
+    }
+
     /// Counts removed entries, and passes them to the listener. The caller holds no lock.
+    #[inline]
     pub(super) fn notify<R>(&self, mut removed: R)
     where
         R: IntoIterator<Item = (K, Entry<V>, Cause)>,

@@ -157,6 +157,20 @@ fn the_listener_learns_each_cause() {
 }
 
 #[test]
+fn a_heavier_value_reports_its_replacement_before_its_evictions() {
+    let removals = Removals::default();
+    let weighted = builder(10).weigher(|_, value| *value);
+    let (cache, _) = build(weighted.listener(removals.listener()));
+    (0..10).for_each(|key| cache.insert(key, 1).unwrap());
+
+    cache.insert(0, 4).unwrap();
+    let causes = Vec::from_iter(removals.take().into_iter().map(|(.., cause)| cause));
+    assert_eq!(causes[0], Cause::Replaced);
+    assert_eq!(causes[1..], [Cause::Evicted; 3]);
+    assert_eq!(cache.stats().evictions, 3);
+}
+
+#[test]
 fn a_group_is_invalidated_with_its_running_loads() {
     let (cache, _) = build(builder(4096));
     (0..100).for_each(|key| cache.insert(key, key % 10).unwrap());
