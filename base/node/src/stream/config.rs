@@ -72,6 +72,12 @@ impl Timing {
     pub(crate) fn silence(&self) -> Duration {
         self.keepalive * 3
     }
+
+    /// Returns the age from which a link ends the backoff. It is short, because each wait after the
+    /// close of a working link can cause an election.
+    pub(crate) fn lasting_link(&self) -> Duration {
+        self.backoff_min.max(self.backoff_max / 10)
+    }
 }
 
 impl StreamConfig {
@@ -266,8 +272,9 @@ impl StreamConfigBuilder {
     /// Sets the delay before a peer is dialled again. Default: 50 ms to 2 s.
     ///
     /// The delay begins with `min` and doubles after each failure, up to `max`. A random part of up
-    /// to a half is subtracted each time. After a link that lasted for `max`, it begins with `min`
-    /// again. The node with the smaller id waits up to 50 ms longer.
+    /// to a half is subtracted each time. After a link that lasted for `min` and for a tenth of
+    /// `max`, the first attempt follows at once, and the delay begins with `min` again. The node with
+    /// the smaller id waits up to 50 ms longer.
     pub const fn backoff(mut self, min: Duration, max: Duration) -> Self {
         self.config.timing.backoff_min = min;
         self.config.timing.backoff_max = max;

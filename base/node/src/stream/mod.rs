@@ -47,7 +47,8 @@
 //! it, and no handshake of an incoming connection is pending a round trip and 5 ms later, the
 //! transport reports `Link::Down` a second time. So the machine can tell an ended process from a
 //! connection that a proxy has closed. A live peer looks ended, too, if its own connection arrives
-//! later or not at all, and that can cause an election.
+//! later or not at all, and that can cause an election. A node that has lost all of several peers
+//! reports none of them a second time, because the likely cause is its own network or proxy.
 //!
 //! Another process with the peer's id gets the link only when the old connection has ended, or has
 //! been silent for 500 ms after a ping. If the ping is answered, the peer runs twice, and the second

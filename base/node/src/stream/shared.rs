@@ -116,11 +116,11 @@ impl<M> Shared<M> {
         lock(&self.table).take_lost(peer) && self.is_attached.load(Relaxed)
     }
 
-    /// Tells the driver that `peer` is gone, unless it has a new link.
+    /// Tells the driver that `peer` is gone, unless it has a new link or this node is cut off.
     pub(crate) fn report_gone(&self, peer: NodeId) {
         // The table stays locked, so that this cannot follow the announcement of a new link.
         let table = lock(&self.table);
-        if table.link(peer).is_none() {
+        if table.link(peer).is_none() && !table.is_cut_off() {
             self.inbound.still_down(peer);
         }
     }
@@ -222,7 +222,7 @@ impl<M> Drop for LinkGuard<M> {
     fn drop(&mut self) {
         let (shared, link) = (&self.shared, &self.link);
         link.out.end(self.why.clone());
-        let lasted = shared.clock.now().since(link.since) >= shared.config.timing.backoff_max;
+        let lasted = shared.clock.now().since(link.since) >= shared.config.timing.lasting_link();
         let mut table = lock(&shared.table);
         shared.inbound.down(link.peer, link.id);
         table.uninstall(link, lasted);

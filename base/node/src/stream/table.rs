@@ -130,6 +130,12 @@ impl Table {
         self.peers.values().filter_map(|peer| peer.link.as_ref())
     }
 
+    /// Returns whether this node has several peers and no link. The likely cause is then its own
+    /// network or proxy, and not the end of all peers at once.
+    pub(crate) fn is_cut_off(&self) -> bool {
+        self.peers.len() > 1 && self.links().next().is_none()
+    }
+
     /// Returns whether a peer in the address book has this host.
     pub(crate) fn has_host(&self, wanted: &str) -> bool {
         let mut addresses = self

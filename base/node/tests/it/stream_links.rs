@@ -120,6 +120,45 @@ async fn a_peer_that_refuses_connections_and_opens_its_own_is_not_gone() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_peer_is_gone_only_for_a_node_that_has_another_link() {
+    for is_cut_off in [false, true] {
+        let hub = Hub::default();
+        let mut node = Node::start(&hub, config(3, &[1, 2]));
+        node.transport.attach();
+        let start = |id| Node::start(&hub, config(id, &[]).accept_unknown(true));
+        let first = start(1);
+        node.up(1).await;
+        let second = (!is_cut_off).then(|| start(2));
+        if second.is_some() {
+            node.up(2).await;
+        }
+
+        drop(first);
+        node.down(1).await;
+        if !is_cut_off {
+            node.down(1).await;
+        }
+        node.silent_for(LONG).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_link_that_a_proxy_closes_again_and_again_returns_at_once() {
+    let hub = Hub::default();
+    let mut node = Node::start(&hub, config(1, &[2]));
+    let _other = Node::start(&hub, config(2, &[1]));
+    node.up(2).await;
+    for close in 0..10 {
+        sleep(Duration::from_millis(250)).await;
+        let began = Instant::now();
+        hub.cut_all();
+        node.down(2).await;
+        node.up(2).await;
+        assert!(began.elapsed() < Duration::from_millis(10), "{close}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_peer_that_comes_back_replaces_its_half_open_predecessor() {
     for keeper in [2, 0] {
         let (hub, mut one) = alone(config(1, &[keeper]));
