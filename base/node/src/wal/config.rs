@@ -107,7 +107,7 @@ impl Default for WalConfig {
 /// | reading at a start | 1 MiB and one record; after a crash also twice the last batch |
 /// | continuing a small segment at a start | 1 MiB of its records, in a buffer of up to 2 MiB, and a copy of the index |
 /// | the index | one item (about 100 bytes) for 64 KiB of live entries and for each change of stamp; 16 bytes for each piece of a snapshot (256 KiB, or a smaller staged chunk) |
-/// | open files | 12 for any number of segments, and a reserve of 16 for all logs of the process (see [`OsDirectory`](super::OsDirectory)) |
+/// | open files | 12 for any number of segments; briefly up to 48 deleted ones, if descriptors are free; and a reserve of 16 for all logs of the process (see [`OsDirectory`](super::OsDirectory)) |
 ///
 /// `base/node/tests/memory/wal.rs` measures this at the allocator.
 #[derive(Clone, Debug)]

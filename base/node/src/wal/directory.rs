@@ -54,7 +54,8 @@ pub trait Directory: fmt::Debug + Send + Sync {
 
     /// Opens an existing file a second time, for writes that bypass the cache. Their offsets,
     /// lengths and addresses in memory are multiples of 4096. The log reads and syncs these writes
-    /// through the first handle.
+    /// through the first handle. A [`Wal`](super::Wal) also holds such a handle while it removes a
+    /// file, and drops it on another thread.
     ///
     /// The default is `None`, with which the log writes through the first handle. The log also
     /// returns to that handle if a write fails with [`io::ErrorKind::InvalidInput`].

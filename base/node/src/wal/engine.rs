@@ -13,6 +13,7 @@ use synod_core::replicated_log::{Entries, LogRecord, Restored, SnapshotId, Snaps
 use super::PlantedBug;
 use super::catalog::Span;
 use super::config::WalConfig;
+use super::deleted::Deleted;
 use super::directory::DirectoryLock;
 use super::format::{
     CUT, FileName, Number, RecordHead, SegmentHeader, Serial, Staged, Stored, slot, write_record,
@@ -79,6 +80,7 @@ pub struct Engine {
     pub(super) owed: bool,
     /// Whether a start may have cut acknowledged records, and no write has followed.
     pub(super) is_cut: bool,
+    pub(super) deleted: Deleted,
     /// Held as long as the engine exists.
     pub(super) _lock: DirectoryLock,
 }
@@ -395,7 +397,8 @@ impl Engine {
                     shared.segments.remove(seq);
                     shared.catalog.ends.remove(&seq);
                     drop(shared);
-                    self.dir.remove(&FileName::Segment(seq).to_string())?;
+                    let name = FileName::Segment(seq).to_string();
+                    self.deleted.delete(&self.dir, &name)?;
                 }
                 _ => break,
             }
@@ -411,8 +414,10 @@ impl Engine {
         };
         let kept = |serial: &Serial| current == Some(*serial) || staged.contains(&Some(*serial));
         for serial in self.staging.on_disk.extract_if(.., |serial| !kept(serial)) {
-            self.dir.remove(&FileName::Snapshot(serial).to_string())?;
+            let name = FileName::Snapshot(serial).to_string();
+            self.deleted.delete(&self.dir, &name)?;
         }
+        self.deleted.close();
         Ok(())
     }
 }

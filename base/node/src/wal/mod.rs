@@ -122,6 +122,7 @@ mod catalog;
 mod config;
 mod continuation;
 mod damage;
+mod deleted;
 mod descriptors;
 mod direct;
 mod directory;

@@ -28,6 +28,7 @@ use super::PlantedBug;
 use super::catalog::{Catalog, Span};
 use super::config::WalConfig;
 use super::continuation::Continuation;
+use super::deleted::Deleted;
 use super::directory::{Directory, DirectoryLock};
 use super::engine::{Engine, Staging, salt};
 use super::format::{
@@ -317,6 +318,7 @@ pub(super) fn recover(
         buffer: BytesMut::new(),
         owed: false,
         is_cut: is_unproven || names.iter().any(|name| name == CUT),
+        deleted: Deleted::default(),
         _lock: lock,
     };
     engine.collect()?;

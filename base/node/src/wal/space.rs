@@ -78,7 +78,7 @@ impl Meter {
         }
     }
 
-    /// Measures the space, and fits the segments to it. A failure keeps the last measurement.
+    /// Measures the space, and fits the engine to it. A failure keeps the last measurement.
     pub(super) fn measure(&mut self, engine: &mut Engine) -> Option<StorageSpace> {
         self.due = Instant::now() + INTERVAL;
         self.due_bytes = u64::MAX;
@@ -91,6 +91,7 @@ impl Meter {
         let room = space.room_bytes().unwrap_or(u64::MAX);
         self.due_bytes = engine.stats().bytes + (room / 256).min(16 << 20);
         engine.segment_bytes = (room / 16).max(16 << 10).min(engine.config.segment_bytes());
+        engine.deleted.fit_to(&space, engine.segment_bytes);
         *lock(&self.space) = Some(space);
         Some(space)
     }

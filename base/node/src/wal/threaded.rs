@@ -31,8 +31,9 @@ use crate::sync::lock;
 /// A write-ahead log on plain files: a [`LogStorage`](synod_core::LogStorage).
 ///
 /// Clones are the same log. One thread writes in the order of the calls, and writes batches that
-/// wait at the same time with one sync. Another thread reads at the same time. Dropping the last
-/// clone waits for the write under way; then the directory can be opened again.
+/// wait at the same time with one sync. Another thread reads at the same time. On Linux, a third one
+/// runs while the space of obsolete files is freed. Dropping the last clone waits for the
+/// write under way; then the directory can be opened again.
 #[derive(Clone, Debug)]
 pub struct Wal {
     threads: Arc<Threads>,
@@ -219,6 +220,7 @@ fn write_loop(mut engine: Engine, mut meter: Meter, queue: &Receiver<Write>) {
             Err(RecvTimeoutError::Timeout) => {
                 meter.poll(&mut engine);
                 meter.inspect(&mut engine);
+                engine.deleted.close();
                 continue;
             }
             Err(RecvTimeoutError::Disconnected) => return,

@@ -2,16 +2,18 @@
 //! ordinary writes. The tests of crashes use them with even seeds.
 
 use std::io;
-use std::sync::Arc;
+use std::path::PathBuf;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, Mutex};
 
-use synod_core::LogIndex;
-use synod_core::io::StorageError;
+use futures::executor::block_on;
+use synod_core::io::{StorageError, StorageSpace};
 use synod_core::machine::Rng;
-use synod_core::replicated_log::Entry;
+use synod_core::replicated_log::{Entry, LogRecord};
+use synod_core::{LogIndex, Storage as _};
 use synod_node::wal::sim_files::SimFiles;
-use synod_node::wal::{Directory, Engine, File, OsDirectory, WalConfig};
+use synod_node::wal::{Directory, Engine, File, OsDirectory, Wal, WalConfig};
 use synod_testkit::storage::{load_entries, put, put_entries};
 
 use crate::wal_hooks::{Hooked, Hooks};
@@ -134,4 +136,57 @@ fn a_torn_write_spares_only_repeated_bytes_and_only_with_direct_writes() {
     assert_eq!(damage(SimFiles::new(1)), [true; 3]);
     let direct = SimFiles::new(1).with_direct_writes();
     assert_eq!(damage(direct), [false, true, true]);
+}
+
+/// Hooks that record the threads on which the handles of deleted files are closed.
+#[derive(Clone, Debug)]
+struct Closes {
+    free_bytes: u64,
+    threads: Arc<Mutex<Vec<String>>>,
+    /// The file of a direct handle.
+    path: Option<PathBuf>,
+}
+
+impl Hooks for Closes {
+    fn open_direct(&self, directory: &dyn Directory, name: &str) -> Option<Arc<dyn File>> {
+        let mut hooks = self.clone();
+        hooks.path = Some(directory.place(name).into());
+        Some(Arc::new(Hooked(directory.open(name).unwrap(), hooks)))
+    }
+
+    fn space(&self) -> io::Result<Option<StorageSpace>> {
+        let mut space = StorageSpace::default();
+        (space.used_bytes, space.free_bytes) = (1 << 30, Some(self.free_bytes));
+        Ok(Some(space))
+    }
+}
+
+impl Drop for Closes {
+    fn drop(&mut self) {
+        if self.path.as_ref().is_some_and(|path| !path.exists()) {
+            let thread = std::thread::current().name().unwrap().into();
+            self.threads.lock().unwrap().push(thread);
+        }
+    }
+}
+
+#[test]
+fn another_thread_frees_the_space_of_deleted_segments_unless_it_is_scarce() {
+    for (free_bytes, expected) in [(8 << 30, &["wal-delete"; 2][..]), (7 << 30, &[])] {
+        let root = tempfile::tempdir().unwrap();
+        let hooks = Closes {
+            free_bytes,
+            threads: Arc::default(),
+            path: None,
+        };
+        let directory = Hooked(OsDirectory::new(root.path()).unwrap(), hooks.clone());
+        let config = WalConfig::builder().segment_bytes(1 << 20).build().unwrap();
+        let (wal, _) = Wal::open_on(Arc::new(directory), config).unwrap();
+        let truncate = LogRecord::Truncate { from: LogIndex(1) };
+        for record in [put(1, 1 << 20), put(2, 1 << 20), truncate] {
+            block_on(wal.write(record.into())).unwrap();
+        }
+        drop(wal);
+        assert_eq!(*hooks.threads.lock().unwrap(), expected);
+    }
 }
