@@ -4,6 +4,7 @@ mod bare;
 mod client;
 mod failover;
 mod footprint;
+mod freezes;
 mod map;
 mod nwr;
 mod options;
@@ -59,7 +60,9 @@ async fn run(bench: &Bench, options: Options) -> Result {
         let systems: &[_] = match section {
             _ if !options.wants(bench, section) => continue,
             Section::Typed | Section::Memory if !options.includes(Synod) => continue,
-            Section::Typed | Section::Memory | Section::Variants | Section::Distant => &[],
+            Section::Freezes if !options.includes(Typed) => continue,
+            Section::Typed | Section::Memory | Section::Freezes => &[],
+            Section::Variants | Section::Distant => &[],
             Section::Writes => &[Synod, Nwr, NwrOverwrite, Etcd, ZooKeeper, Redis, Bare],
             Section::Reads => &[Synod, Nwr, Etcd, ZooKeeper, Redis],
             Section::Keeper => &[Keeper, ZooKeeper, Bare],
@@ -88,6 +91,7 @@ async fn run(bench: &Bench, options: Options) -> Result {
         match section {
             Section::Typed => typed::run(bench, options).await?,
             Section::Memory => footprint::memory(bench, options).await?,
+            Section::Freezes => freezes::run(bench, options).await?,
             Section::Variants => rates::variants(bench, options).await?,
             Section::Distant => rates::distant(bench, options).await?,
             Section::Writes => rates::writes(bench, options, sides).await?,

@@ -17,19 +17,19 @@ pub struct Options {
     /// The subjects [default: all that are installed]
     #[arg(long, alias = "only", value_delimiter = ',', ignore_case = true)]
     pub systems: Vec<System>,
-    /// Numbers of concurrent requests [default: 1,64,1000; variants: 1,64; failover: 64]
+    /// Numbers of concurrent requests [default: 1,64,1000; variants: 1,64; freezes: 8; failover: 64]
     #[arg(long, value_delimiter = ',', value_parser = count)]
     in_flight: Option<Vec<usize>>,
     /// In `keeper`, the most sessions that share the requests
     #[arg(long, value_delimiter = ',', value_parser = count, default_value = "1,1000")]
     pub sessions: Vec<usize>,
-    /// The length of a pass [default: 0.3 to 1.7]
+    /// The length of a pass [default: 0.3 to 1.7; freezes: 75]
     #[arg(long, value_parser = seconds)]
     seconds: Option<Duration>,
     /// Seconds of load in which the JVM compiles ZooKeeper [default: 60; with --quick: 30]
     #[arg(long, value_parser = seconds)]
     pub warm_up: Option<Duration>,
-    /// The number of keys [default: 4000; memory: 1000000]
+    /// The number of keys [default: 4000; memory: 1000000; freezes: 128000]
     #[arg(long, value_parser = count)]
     pub keys: Option<usize>,
     /// An existing directory on the disk to measure
@@ -46,6 +46,8 @@ pub enum Section {
     Typed,
     /// The memory of synod-kv; a pass writes each key once
     Memory,
+    /// Writes while a large typed state is saved and compared
+    Freezes,
     /// Writes with five nodes, large values, TLS, serde types or slow syncs
     Variants,
     /// Writes of Raft and N/W/R on five nodes that are 20 ms apart
