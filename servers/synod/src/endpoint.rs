@@ -7,10 +7,10 @@ mod connections;
 mod gate;
 mod listener;
 mod memory;
+mod open_calls;
 mod operations;
 mod reachability;
 mod readiness;
-mod reads;
 mod service;
 
 pub(crate) use gate::{Gate, Question, Rules};

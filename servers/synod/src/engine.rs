@@ -4,6 +4,7 @@
 mod app;
 mod comparison;
 mod control;
+mod freezes;
 mod history;
 mod origin;
 mod queries;
@@ -34,6 +35,7 @@ use crate::verification::Divergence;
 pub(crate) use app::{App, OnDisk, Raw};
 pub(crate) use comparison::{contained, hash};
 pub(crate) use control::{Control, SESSION, Transfer};
+use freezes::Freeze;
 use history::History;
 use origin::Origin;
 use records::Records;
@@ -230,7 +232,7 @@ impl Engine {
             _ => None,
         };
         if matches!(self.batch, Batch::Void) {
-            if let Some(control @ (Control::Compare | Control::Repair(_))) = control {
+            if let Some(control) = control.filter(Control::freezes) {
                 self.control(index, control, had_begun)?;
             }
             return Ok(SessionResponse::Stale);
@@ -287,7 +289,8 @@ impl Engine {
                 let due = self.shared.lock().records.take_timer(self.sessions.clock());
                 due.map_or(Ok(()), |command| self.run(index, &command).map(drop))
             }
-            Control::Compare => self.compare(index),
+            Control::Compare => self.compare(index, None),
+            Control::CompareWithout(spared) => self.compare(index, Some(spared)),
             Control::Checkpoint(found, version) => self.check_replay(index, found, version),
             Control::Verdict(found) => {
                 self.judge(found);
@@ -439,7 +442,10 @@ impl StateMachine for Engine {
 
     fn snapshot(&self) -> std::result::Result<Chunks, StateMachineError> {
         self.check_whole().map_err(flatten)?;
-        let data = self.app.snapshot().map_err(flatten)?;
+        let data = self
+            .shared
+            .freezing(Freeze::Snapshot, || self.app.snapshot());
+        let data = data.map_err(flatten)?;
         let front = stored::freeze(&self.shared.lock().records, &self.sessions);
         Ok(Chunks::new(front.chain(data)))
     }

@@ -20,7 +20,7 @@ use crate::encoding::{
 /// Implement the four types, [`query`](Self::query), and either [`apply`](Self::apply) or
 /// [`apply_with`](Self::apply_with).
 ///
-/// A snapshot is the serialised state. Commands wait while it is encoded, so a state of gigabytes should be
+/// A snapshot is the serialised state. A node applies no command while it is encoded, so a state of gigabytes should be
 /// [`Durable`](crate::durable::Durable). [`encoding`] says how the types may change between releases.
 pub trait Replicated: Serialize + DeserializeOwned + Send + 'static {
     /// A request to change the state.

@@ -8,6 +8,9 @@ use synod_core::{LogIndex, NodeId};
 /// The reason why a member was not compared that a repetition may end.
 pub(crate) const BUSY: &str = "it was catching up, or busy";
 
+/// The reason why a regular comparison leaves out a member.
+pub(crate) const SPARED: &str = "it served the clients meanwhile";
+
 /// The reaction of a node whose state differs from that of a majority of the voters. Without such
 /// a majority, all nodes only report the difference.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
@@ -77,6 +80,12 @@ impl Verification {
 
     pub(crate) fn compared(&self) -> impl Iterator<Item = NodeId> {
         self.digests.iter().map(|(node, _)| *node)
+    }
+
+    /// Returns the member that was left out on purpose.
+    pub(crate) fn spared(&self) -> Option<NodeId> {
+        let found = self.not_compared.iter().find(|(_, why)| why == SPARED);
+        found.map(|(node, _)| *node)
     }
 
     fn sides(&self) -> BTreeMap<u64, Vec<NodeId>> {

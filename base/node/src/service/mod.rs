@@ -145,7 +145,8 @@ where
         (node, handle)
     }
 
-    /// Postpones the regular snapshots while `condition` holds, for the replay of `synod`.
+    /// Postpones the regular snapshots while `condition` holds, for `synod`: during its replay, and
+    /// while other nodes take theirs.
     #[doc(hidden)]
     pub fn postpone_snapshots_while(
         mut self,

@@ -46,7 +46,8 @@ pub(super) type SnapshotPromise = Promise<Result<SnapshotMeta, SnapshotError>>;
 pub(super) struct Snapshots {
     every_entries: Option<u64>,
     every_bytes: Option<ByteInterval>,
-    /// Returns whether the policy must wait, because the state may still prove wrong.
+    /// Returns whether the policy must wait: the state may still prove wrong, or another node goes
+    /// first.
     pub(super) is_held: Option<Box<dyn Fn() -> bool + Send + Sync>>,
     /// The size of the current snapshot, in bytes.
     pub(super) size: u64,
@@ -63,6 +64,8 @@ pub(super) struct Snapshots {
     bytes: u64,
     /// The entries and bytes at which a postponed snapshot is considered again.
     retry_at: (u64, u64),
+    /// The entries and bytes at which the application began to hold back the next snapshot.
+    held_at: Option<(u64, u64)>,
 }
 
 /// While the leader sends the last snapshot to a peer, the next one is taken after this many times
@@ -122,7 +125,11 @@ impl Snapshots {
         if self.promises.is_empty() {
             let is_late = self.reaches(POSTPONED_FACTOR);
             let is_postponed = self.entries < self.retry_at.0 && self.bytes < self.retry_at.1;
-            if !self.reaches(1) || (is_postponed && !is_late) || self.is_held() {
+            if !self.reaches(1) || (is_postponed && !is_late) {
+                return false;
+            }
+            if self.is_held() {
+                self.held_at.get_or_insert((self.entries, self.bytes));
                 return false;
             }
             if !is_late && sending() {
@@ -153,8 +160,12 @@ impl Snapshots {
     /// Begins a snapshot, whatever the policy says. The caller must call [`frozen`](Self::frozen).
     pub(super) fn begin(&mut self) {
         self.phase = Phase::Freezing;
-        self.entries = 0;
-        self.bytes = 0;
+        // The next interval counts from the time at which this snapshot was due. Otherwise nodes
+        // that wait for each other would drift, and meet again.
+        let (entries, bytes) = self.held_at.take().unwrap_or((self.entries, self.bytes));
+        let half = |every: Option<u64>| every.unwrap_or(0) / 2;
+        self.entries = (self.entries - entries).min(half(self.every_entries));
+        self.bytes = (self.bytes - bytes).min(half(self.every_bytes()));
         self.retry_at = (0, 0);
     }
 
@@ -398,6 +409,25 @@ mod tests {
         assert!(!snapshots.is_due(LogIndex(80), || true));
         snapshots.count(10, 0);
         assert!(snapshots.is_due(LogIndex(90), || false));
+    }
+
+    #[test]
+    fn the_time_in_which_a_snapshot_is_held_counts_towards_the_next_one() {
+        for (held_for, next_after) in [(0, 80), (30, 50), (500, 40)] {
+            let mut snapshots = snapshots();
+            snapshots.is_held = Some(Box::new(|| true));
+            snapshots.count(80, 0);
+            assert!(!snapshots.is_due(LogIndex(1), || false));
+            snapshots.count(held_for, 0);
+            snapshots.is_held = None;
+            assert!(snapshots.is_due(LogIndex(1), || false));
+
+            snapshots.phase = Phase::Idle;
+            snapshots.count(next_after - 1, 0);
+            assert!(!snapshots.is_due(LogIndex(1), || false));
+            snapshots.count(1, 0);
+            assert!(snapshots.is_due(LogIndex(1), || false));
+        }
     }
 
     #[test]

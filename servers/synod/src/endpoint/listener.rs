@@ -19,10 +19,10 @@ use super::Endpoint;
 use super::budget::{Account, Budgets};
 use super::connections::{Activity, Connections, limit};
 use super::memory::{Memory, Usage};
-use super::reads::{Reads, redirects};
+use super::open_calls::{OpenCalls, redirects_for_freeze, redirects_for_queries};
 use crate::rights::Access;
 use crate::runtime::lock;
-use crate::wire::{Framed, Operation, Request, Response, Watchdog};
+use crate::wire::{Call, Framed, Operation, Request, Response, Watchdog};
 
 /// The most requests under way on a connection, beyond which it is not read.
 const UNDER_WAY: usize = 4096;
@@ -108,7 +108,7 @@ async fn serve(stream: BoxStream, port: &Port, activity: &Activity) -> io::Resul
     let mut usage = Usage::new(&port.memory, endpoint.client_memory, activity.id);
     let mut framed = Framed::new(secured.stream);
     framed.allow(endpoint.operations.longest_command);
-    let mut reads = Reads::new(endpoint);
+    let mut calls = OpenCalls::new(endpoint);
     let mut under_way = FuturesUnordered::new();
     let mut watchdog = Watchdog::new(&endpoint.runtime);
     let mut account = Account::new(&port.budgets, &endpoint.runtime);
@@ -120,6 +120,11 @@ async fn serve(stream: BoxStream, port: &Port, activity: &Activity) -> io::Resul
         ready!(usage.poll_hold(cx, account.held(&framed)))?;
         let now = Instant::now();
         let is_saturated = lock(&endpoint.gate.engine.queries).is_saturated();
+        let is_frozen = endpoint.gate.engine.redirects();
+        let redirects = |call: &Call| {
+            is_frozen && redirects_for_freeze(endpoint, call)
+                || is_saturated && redirects_for_queries(endpoint, call)
+        };
         let mut room = if framed.has_room() {
             BATCH.min(UNDER_WAY - under_way.len())
         } else {
@@ -130,7 +135,7 @@ async fn serve(stream: BoxStream, port: &Port, activity: &Activity) -> io::Resul
         {
             room -= 1;
             let redirect = || match &request {
-                Request::Call(call) if is_saturated && redirects(endpoint, call) => {
+                Request::Call(call) if redirects(call) => {
                     Some(Response::Call(call.response(ClientAnswer::NotLeader)))
                 }
                 _ => None,
@@ -145,17 +150,18 @@ async fn serve(stream: BoxStream, port: &Port, activity: &Activity) -> io::Resul
             {
                 return Poll::Ready(io::Result::Ok(Some(level)));
             }
-            let (read, answer) = reads.answer(request, now);
-            under_way.push(answer.map(move |it| (it, ticket, read)));
+            let (number, answer) = calls.answer(request, now);
+            under_way.push(answer.map(move |it| (it, ticket, number)));
         }
         while framed.has_room()
-            && let Poll::Ready(Some((response, ticket, read))) = under_way.poll_next_unpin(cx)
+            && let Poll::Ready(Some((response, ticket, number))) = under_way.poll_next_unpin(cx)
         {
-            reads.end(read);
+            calls.end(number);
             framed.push(&ticket.shed(response, || account.is_output_exhausted()));
             account.release(cx, ticket);
         }
-        reads.attend(cx, |sign| {
+        calls.redirect_for_freeze(cx);
+        calls.attend(cx, |sign| {
             if framed.has_room() {
                 framed.push(&sign);
             }
@@ -167,8 +173,9 @@ async fn serve(stream: BoxStream, port: &Port, activity: &Activity) -> io::Resul
         if account.check(cx, &framed)? && !framed.has_room() {
             // Answers that are not fetched count against `max_response_bytes` of the node, which
             // would refuse the long answers of all other clients.
-            while let Poll::Ready(Some((response, ticket, read))) = under_way.poll_next_unpin(cx) {
-                reads.end(read);
+            while let Poll::Ready(Some((response, ticket, number))) = under_way.poll_next_unpin(cx)
+            {
+                calls.end(number);
                 framed.push(&ticket.shed(response, || true));
                 account.release(cx, ticket);
             }

@@ -12,6 +12,7 @@ use synod_core::{Chunks, Encode as _, LogIndex, NodeId, StateMachine, StateMachi
 use xxhash_rust::xxh3::Xxh3;
 
 use super::control::Transfer;
+use super::freezes::Freeze;
 use super::origin::Origin;
 use super::records::Records;
 use super::shared::{Frozen, News, Part, Shared};
@@ -119,13 +120,15 @@ impl Engine {
         }
         // The shared state will own the chunks.
         let shared = Arc::downgrade(&self.shared);
-        let data = self.app.comparable_bytes(Box::new(move |text| {
+        let warn = Box::new(move |text| {
             if let Some(shared) = shared.upgrade()
                 && !std::mem::replace(&mut shared.lock().comparisons.has_warned, true)
             {
                 shared.tell(News::Warning(text));
             }
-        }))?;
+        });
+        let freeze = || self.app.comparable_bytes(warn);
+        let data = self.shared.freezing(Freeze::Digest, freeze)?;
         let data = data.ok_or("its state machine has no `comparable_bytes`")?;
         let mut front = BytesMut::new();
         self.shared.version().encode(&mut front);

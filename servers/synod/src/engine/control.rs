@@ -36,6 +36,8 @@ pub(crate) enum Control {
     Checkpoint(Verification, u32),
     /// Names the content with which a durable state begins.
     Origin(Origin),
+    /// Freezes the state for its digest on all nodes but this one, which serves the clients.
+    CompareWithout(NodeId),
 }
 
 /// The transfer of a state from a donor to a receiver.
@@ -48,6 +50,14 @@ pub(crate) struct Transfer {
 }
 
 impl Control {
+    /// Returns whether other nodes may wait for a state that this entry freezes.
+    pub(super) const fn freezes(&self) -> bool {
+        matches!(
+            self,
+            Self::Compare | Self::CompareWithout(_) | Self::Repair(_)
+        )
+    }
+
     pub(crate) fn call(&self) -> ClientCall {
         ClientCall::Command {
             client: SESSION,
@@ -69,6 +79,7 @@ synod_core::codec! {
         4 => Repair(transfer),
         5 => Checkpoint(found, version),
         6 => Origin(origin),
+        7 => CompareWithout(spared),
     };
 }
 
@@ -91,6 +102,7 @@ mod tests {
             (Control::Verdict(Verification::default()), 3, &[0; 21]),
             (Control::Repair(transfer), 4, &numbers),
             (Control::Checkpoint(Verification::default(), 0), 5, &[0; 25]),
+            (Control::CompareWithout(NodeId(1)), 7, &numbers[..8]),
         ] {
             assert_eq!(control.to_bytes(), [&[tag], body].concat());
             assert_eq!(Control::decode_all(control.to_bytes()), Ok(control));

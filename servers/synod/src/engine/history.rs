@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
-use synod_core::LogIndex;
+use synod_core::{LogIndex, NodeId};
 use synod_time::timeout;
 
 use super::{Comparisons, Engine, News, Options, Records, Shared, contained, hash};
@@ -83,9 +83,14 @@ impl Engine {
         self
     }
 
-    /// Takes part in a comparison. During a replay, the node keeps its digest to itself: as a
-    /// known minority, it would be excused from the check at its next start.
-    pub(super) fn compare(&mut self, index: LogIndex) -> durable::Result<()> {
+    /// Takes part in a comparison, unless this node is `spared`. During a replay, the node keeps
+    /// its digest to itself: as a known minority, it would be excused from the check at its next
+    /// start.
+    pub(super) fn compare(
+        &mut self,
+        index: LogIndex,
+        spared: Option<NodeId>,
+    ) -> durable::Result<()> {
         // An earlier comparison may have lost its verdict when this node stopped.
         if self.shared.is_replaying() && index > self.history.end {
             self.shared.lock().comparisons.undecided.push(index);
@@ -94,6 +99,10 @@ impl Engine {
         let is_own = |node| Some(node) == self.node;
         let is_suspect = self.shared.lock().records.suspects().any(is_own);
         if is_suspect || !(self.history.is_checked && self.shared.is_unchecked()) {
+            if spared.is_some_and(is_own) {
+                self.shared.lock().comparisons.asked = index;
+                return Ok(());
+            }
             return self.freeze(index, None);
         }
 
@@ -141,7 +150,9 @@ impl Engine {
         let took_part = self.shared.lock().comparisons.taken == found.index
             && found.compared().any(|node| Some(node) == self.node);
         let has_result = !found.majority.is_empty() || found.has_difference();
-        if has_result && (own.is_some() || took_part || !self.shared.is_replaying()) {
+        let is_spared = found.spared().is_some_and(|node| Some(node) == self.node);
+        let is_current = !self.shared.is_replaying() && !is_spared;
+        if has_result && (own.is_some() || took_part || is_current) {
             self.shared.lock().comparisons.recorded = found.index;
         }
         let is_other = |it: &LogIndex| *it != found.index;

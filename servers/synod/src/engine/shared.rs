@@ -12,6 +12,7 @@ use bytes::Bytes;
 use synod_core::{Chunks, LogIndex, NodeId};
 
 use super::control::{Control, Transfer};
+use super::freezes::Freezes;
 use super::origin::Origin;
 use super::records::Records;
 use crate::durable;
@@ -30,6 +31,8 @@ pub(crate) struct Shared {
     pub(super) is_replaying: AtomicBool,
     pub(super) is_isolated: AtomicBool,
     pub(super) isolations: AtomicU32,
+    /// Whether some freezes are long. Each request asks, and so needs no lock for a small state.
+    pub(super) has_long_freezes: AtomicBool,
     pub(crate) queries: Mutex<Queries>,
     state: Mutex<State>,
 }
@@ -39,6 +42,7 @@ pub(crate) struct State {
     pub(crate) records: Records,
     pub(crate) news: Vec<News>,
     pub(crate) comparisons: Comparisons,
+    pub(crate) freezes: Freezes,
     pub(crate) has_ended: bool,
     waiting: BTreeMap<u64, Waker>,
     last_waiter: u64,
@@ -78,6 +82,8 @@ pub(crate) struct Comparisons {
     pub(crate) agreed: BTreeMap<NodeId, LogIndex>,
     /// The entry after which an operator wants a comparison.
     pub(crate) wanted: Option<LogIndex>,
+    /// Whether the next regular comparison is due before its time.
+    pub(crate) is_due: bool,
     /// The two ends of the queue for the repair that this node has proposed.
     pub(crate) inbox: Option<(Transfer, Receiver<Part>)>,
     pub(crate) intake: Weak<Mutex<Intake>>,
@@ -196,12 +202,13 @@ impl Shared {
         self.wait(holds).await
     }
 
-    /// Waits for a comparison at an entry after `index`, which this node starts if there is none.
+    /// Waits for a comparison of all nodes at an entry after `index`, which this node starts if
+    /// there is none.
     pub(crate) async fn comparison_after(&self, index: LogIndex) -> Option<Verification> {
         self.change(|state| state.comparisons.wanted = state.comparisons.wanted.max(Some(index)));
         let found = |state: &mut State| {
             let latest = &state.comparisons.latest;
-            (latest.index > index).then(|| latest.clone())
+            (latest.index > index && latest.spared().is_none()).then(|| latest.clone())
         };
         self.wait(found).await
     }

@@ -301,6 +301,11 @@ impl Contacts {
             && others.any(|voter| voter.name == own.name)
     }
 
+    /// Returns the number of members whose ids are lower than that of this node.
+    pub(crate) fn rank(&self) -> usize {
+        self.members().range(..self.announcement.own.node).count()
+    }
+
     /// Returns this node, the members, and the running nodes that are not members.
     pub(crate) fn roster(&self) -> Vec<RosterEntry> {
         let mut nodes = self.members();

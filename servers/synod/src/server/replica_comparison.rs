@@ -1,23 +1,27 @@
 //! The comparison of the replicas.
 //!
 //! One node proposes an entry at which all nodes freeze their states, asks each member for its
-//! digest, and proposes the result. So all nodes act on the same result, at the same entry.
+//! digest, and proposes the result. So all nodes act on the same result, at the same entry. If the digests
+//! take long, each regular comparison spares another voter, which serves the clients meanwhile.
 
 use std::collections::BTreeMap;
+use std::mem;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use synod_core::Clock as _;
 use synod_core::replicated_log::Role;
+use synod_core::{Clock as _, NodeId};
 use synod_monitor::Task;
 use synod_time::timeout;
 
 use super::event::Observer;
 use super::replica_repair;
-use super::replica_requests::{Members, compare};
+use super::replica_requests::{Members, compare, compare_without};
+use crate::durable;
 use crate::endpoint::Endpoint;
 use crate::engine::{Options, State, contained, hash};
 use crate::runtime::lock;
+use crate::verification::Verification;
 
 /// The least ratio of the pause between two regular comparisons to the time for a digest.
 const REST: u32 = 200;
@@ -81,11 +85,16 @@ async fn record_early(endpoint: &Endpoint) {
         // A changed effect should halt a rollout before the next node restarts.
         let builds = lock(&endpoint.gate.lifecycle).contacts.other_builds();
         let is_rollout = builds.values().any(Option::is_some);
-        let is_due = is_rollout || engine.changed() == before || round.is_power_of_two();
+        let is_for_all = is_rollout || engine.changed() == before;
+        let is_due = is_for_all || round.is_power_of_two();
         // Replicas that differ would raise an alarm at each pause.
         let differs = engine.lock().comparisons.latest.has_difference();
         if is_due && !differs && engine.has_changed() && node.leader() == Some(node.node()) {
-            engine.record(&endpoint.runtime).await;
+            if is_for_all || !engine.lock().freezes.has_long_digests() {
+                engine.record(&endpoint.runtime).await;
+            } else {
+                engine.change(|state| state.comparisons.is_due = true);
+            }
         }
     }
 }
@@ -95,20 +104,25 @@ async fn schedule(members: Members<'_>, every: Option<Duration>) -> Option<()> {
     let (endpoint, engine) = (members.endpoint, &members.endpoint.gate.engine);
     let task = Task::start("comparison", endpoint.node.node().0);
     let mut compared_links = BTreeMap::new();
+    let mut round = 0;
     loop {
         let wanted = engine.wait(|State { comparisons, .. }| {
             let wanted = comparisons.wanted.take();
-            wanted.filter(|index| *index >= comparisons.latest.index)
+            let latest = &comparisons.latest;
+            let is_wanted =
+                wanted.is_some_and(|it| it >= latest.index || latest.spared().is_some());
+            (mem::take(&mut comparisons.is_due) || is_wanted).then_some(is_wanted)
         });
         let rest = engine.lock().comparisons.cost * REST;
         let pause = every.map_or(Duration::MAX, |every| every.max(rest));
         let wanted = timeout(&endpoint.runtime, pause, wanted).await;
+        let is_wanted = wanted.unwrap_or(Some(false))?;
         let links = members.links.linked();
-        if let Ok(wanted) = wanted {
-            wanted?;
-        } else {
+        let has_changed = engine.has_changed();
+        if !is_wanted {
+            let has_spared = engine.lock().comparisons.latest.spared().is_some();
             // A peer with a new link may have restarted, and so rebuilt its state.
-            let has_news = engine.has_changed() || links != compared_links;
+            let has_news = has_changed || has_spared || links != compared_links;
             let leads = endpoint.node.leader() == Some(endpoint.node.node());
             let is_useless = links.is_empty() && !engine.lock().comparisons.keeps_history;
             if !(leads && has_news && engine.has_begun()) || is_useless {
@@ -116,8 +130,37 @@ async fn schedule(members: Members<'_>, every: Option<Duration>) -> Option<()> {
                 continue;
             }
         }
-        let outcome = compare(members).await;
+        let outcome = if is_wanted || !has_changed || links != compared_links {
+            compare(members).await
+        } else {
+            round += 1;
+            compare_regularly(members, round).await
+        };
         task.attempted(endpoint.runtime.now(), &outcome);
         compared_links = outcome.map(|_| links).unwrap_or_default();
     }
+}
+
+/// Compares without the voter of this round, if one can be spared. If no majority of the voters
+/// agrees then, only a comparison of all can tell which state is right.
+async fn compare_regularly(members: Members<'_>, round: usize) -> durable::Result<Verification> {
+    if let Some(spared) = spared(members.endpoint, round).await {
+        let found = compare_without(members, Some(spared)).await?;
+        if !found.majority.is_empty() {
+            return Ok(found);
+        }
+    }
+    compare(members).await
+}
+
+/// Returns the voter that serves the clients in this round. None is spared while the digests are
+/// quick, or after a comparison in which a voter was missing or differed.
+async fn spared(endpoint: &Endpoint, round: usize) -> Option<NodeId> {
+    let voters = endpoint.node.status().await.ok()?.voters;
+    let state = endpoint.gate.engine.lock();
+    let latest = &state.comparisons.latest;
+    let is_fine =
+        |voter: &NodeId| latest.majority.contains(voter) || latest.spared() == Some(*voter);
+    let can_spare = voters.len() > 2 && voters.iter().all(is_fine);
+    (can_spare && state.freezes.has_long_digests()).then(|| voters[round % voters.len()])
 }

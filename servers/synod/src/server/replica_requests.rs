@@ -14,7 +14,7 @@ use crate::durable;
 use crate::endpoint::Endpoint;
 use crate::engine::{Control, Part, Transfer};
 use crate::runtime::lock;
-use crate::verification::Verification;
+use crate::verification::{SPARED, Verification};
 
 /// The pauses before a request is repeated.
 const PAUSES: Backoff = Backoff::new(Duration::from_millis(2), Duration::from_millis(500));
@@ -87,13 +87,25 @@ impl Members<'_> {
 
 /// Compares the members, and returns the result once this node has applied it.
 pub(super) async fn compare(members: Members<'_>) -> durable::Result<Verification> {
+    compare_without(members, None).await
+}
+
+/// Does what [`compare`] does, but a `spared` member does not freeze its state.
+pub(super) async fn compare_without(
+    members: Members<'_>,
+    spared: Option<NodeId>,
+) -> durable::Result<Verification> {
     let gate = &members.endpoint.gate;
     // The first entry with a time must be the one that sets the version.
     gate.raise().await?;
-    let index = gate.propose(&Control::Compare).await?;
+    let control = spared.map_or(Control::Compare, Control::CompareWithout);
+    let index = gate.propose(&control).await?;
     let status = gate.node.status().await?;
     let nodes = status.voters.iter().chain(&status.learners);
-    let ask = async |node: &_| (*node, members.digest(*node, index).await);
+    let ask = async |&node: &_| match spared == Some(node) {
+        true => (node, Err(SPARED.into())),
+        false => (node, members.digest(node, index).await),
+    };
     let mut found = Verification::new(index, &status.voters, join_all(nodes.map(ask)).await);
     let agreed = gate.engine.lock().comparisons.agreed.clone();
     let earlier = found.compared().map(|node| agreed.get(&node).copied());

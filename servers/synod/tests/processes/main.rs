@@ -13,6 +13,7 @@ mod evolution;
 #[path = "../it/fake.rs"]
 mod fake;
 mod faults;
+mod freezes;
 mod full_disk;
 mod history;
 mod limit_service;

@@ -15,6 +15,7 @@ use super::opened::Parts;
 use crate::address_book::AddressBook;
 use crate::client::{RawClient, Route};
 use crate::endpoint::{self, Endpoint, Gate, Operations, Question, Reachability, Readiness};
+use crate::runtime::lock;
 use crate::server::builder::Settings;
 use crate::server::event::{self, Event, Observer};
 use crate::server::lifecycle_driver::{self, Driver};
@@ -49,8 +50,11 @@ pub(super) async fn serve<L: Log>(joined: Joined<L>, in_use: &InUse, ended: Rele
         clock: runtime.clone(),
     };
     let (node, handle) = Node::new(log, engine, environment, joined.node);
-    let replay = Arc::clone(&shared);
-    let node = node.postpone_snapshots_while(move || replay.is_replaying());
+    let node = node.postpone_snapshots_while({
+        let (engine, lifecycle) = (Arc::clone(&shared), Arc::clone(&peers.lifecycle));
+        let rank = move || lock(&lifecycle).contacts.rank();
+        move || engine.is_replaying() || engine.awaits_other_snapshots(&rank)
+    });
     let observer = lifecycle_driver::note_identity(
         Arc::clone(&peers.lifecycle),
         runtime.clone(),

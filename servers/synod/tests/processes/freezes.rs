@@ -1,0 +1,198 @@
+//! A state that takes long to freeze: the nodes freeze one after another, and the others serve the clients.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use futures::future::join_all;
+use serde::{Deserialize, Serialize};
+use synod::encoding::{self, EncodingError};
+use synod::{Event, NodeId, Server, ServerBuilder};
+use synod_testkit::wait::eventually;
+use tokio::time::{sleep, timeout};
+
+use crate::support::{Site, all_ready, on_each_log, replicated};
+
+/// The shortest freeze that counts as long.
+const FREEZE: Duration = Duration::from_millis(50);
+
+/// Counters by their numbers, with a slow digest. A snapshot needs the digest, too.
+#[derive(Default, Serialize, Deserialize)]
+struct Slow {
+    counters: BTreeMap<u64, u64>,
+    /// A decoded copy has none, and is quick.
+    #[serde(skip)]
+    probe: Option<Arc<Probe>>,
+}
+
+/// The test's access to the state of one node.
+#[derive(Default)]
+struct Probe {
+    commands: AtomicU64,
+    /// The beginning of each freeze, by the number of commands before it.
+    freezes: Mutex<BTreeMap<u64, Instant>>,
+    is_held: AtomicBool,
+    is_wrong: AtomicBool,
+}
+
+replicated!(Slow, u64 => u64,
+    fn apply(&mut self, counter: u64) -> u64 {
+        self.probe.as_ref().unwrap().commands.fetch_add(1, SeqCst);
+        let count = self.counters.entry(counter).or_default();
+        *count += 1;
+        *count
+    }
+
+    fn restored(&mut self, old: Self) {
+        self.probe = old.probe;
+    }
+
+    fn digest(&self) -> Result<u64, EncodingError> {
+        let digest = encoding::digest(self)?;
+        let Some(probe) = &self.probe else {
+            return Ok(digest);
+        };
+        let commands = probe.commands.load(SeqCst);
+        probe.freezes.lock().unwrap().insert(commands, Instant::now());
+        std::thread::sleep(FREEZE);
+        while probe.is_held.load(SeqCst) {
+            std::thread::sleep(FREEZE);
+        }
+        Ok(digest + u64::from(probe.is_wrong.load(SeqCst)))
+    }
+);
+
+/// Founds three nodes, which have learnt the length of their freezes from a comparison.
+async fn found(
+    site: &Site,
+    configure: impl Fn(ServerBuilder) -> ServerBuilder,
+) -> (Vec<Server<Slow>>, [Arc<Probe>; 3]) {
+    let probes = <[Arc<Probe>; 3]>::default();
+    let start = async |(id, probe): (u64, &Arc<Probe>)| {
+        let state = Slow {
+            probe: Some(Arc::clone(probe)),
+            ..Slow::default()
+        };
+        let node = configure(site.node(id).found(true).verify_every(None));
+        node.start(state).await.unwrap()
+    };
+    let servers = join_all((1..).zip(&probes).map(start)).await;
+    all_ready(&servers).await;
+    let admin = site.admin();
+    eventually(async || admin.verify().await.is_ok_and(|it| it.majority.len() == 3)).await;
+    (servers, probes)
+}
+
+#[tokio::test]
+async fn the_followers_serve_the_clients_while_the_leader_freezes_its_state() {
+    on_each_log(async |protocol| {
+        let site = Site::new(3);
+        let (servers, probes) = found(&site, |it| it.protocol(protocol)).await;
+        // Shorter than an attempt, after which a client would leave the leader by itself. A busy
+        // machine may miss it, so the scene repeats.
+        let hurried = Duration::from_millis(900);
+        let mut counters = 0..;
+
+        eventually(async || {
+            let client = site.client::<Slow>().await.with_timeout(hurried);
+            let leader = site.admin().leader().await.unwrap().node.0 as usize - 1;
+            let (probe, follower) = (&probes[leader], &probes[(leader + 1) % 3]);
+            let has_ended = AtomicBool::new(false);
+            let write = async |counter| {
+                for expected in (1..).take_while(|_| !has_ended.load(SeqCst)) {
+                    assert_eq!(client.submit(counter).await.ok()?, expected);
+                }
+                client.query(&()).await.ok()
+            };
+            let writes = join_all(counters.by_ref().take(8).map(write));
+
+            let freeze = async {
+                sleep(FREEZE).await;
+                probe.is_held.store(true, SeqCst);
+                let stop = async {
+                    let lead = || follower.commands.load(SeqCst) > probe.commands.load(SeqCst) + 40;
+                    let has_led = timeout(2 * hurried, eventually(async || lead())).await;
+                    has_ended.store(true, SeqCst);
+                    has_led.is_ok()
+                };
+                tokio::select! {
+                    _ = servers[leader].node().snapshot() => unreachable!("it is held"),
+                    has_led = stop => has_led,
+                }
+            };
+            let (outcomes, has_led) = tokio::join!(writes, freeze);
+            probe.is_held.store(false, SeqCst);
+            servers[leader].node().snapshot().await.ok();
+            has_led && outcomes.iter().all(Option::is_some)
+        })
+        .await;
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn the_nodes_take_their_snapshots_one_after_another() {
+    const EVERY: u64 = 50;
+    let site = Site::new(3);
+    let often = |it: ServerBuilder| it.node(|node| node.snapshot_every_entries(EVERY));
+    let (servers, probes) = found(&site, often).await;
+    let client = site.client::<Slow>().await;
+    let mut due = Instant::now();
+    while servers[0].node().status().await.unwrap().last.0 < EVERY {
+        due = Instant::now();
+        client.submit(0).await.unwrap();
+    }
+
+    for (rank, probe) in (0..).zip(probes) {
+        let last = || {
+            probe
+                .freezes
+                .lock()
+                .unwrap()
+                .last_key_value()
+                .map(|(_, at)| *at)
+        };
+        eventually(async || last() > Some(due)).await;
+        assert!(last() >= Some(due + 3 * FREEZE * rank), "{rank}");
+    }
+}
+
+#[tokio::test]
+async fn a_regular_comparison_spares_one_node_unless_the_others_differ() {
+    let site = Site::new(3);
+    let minorities = Arc::new(Mutex::new(Vec::new()));
+    let (_servers, probes) = found(&site, |node| {
+        let minorities = Arc::clone(&minorities);
+        node.verify_every(FREEZE).on_event(move |event| {
+            if let Event::Diverged(found) = event {
+                minorities.lock().unwrap().extend(found.minority());
+            }
+        })
+    })
+    .await;
+
+    // Returns whether a node has passed an entry at which the two others have frozen.
+    let is_spared = |node: usize| {
+        let has_passed = probes[node].commands.load(SeqCst);
+        let [own, next, last] = [0, 1, 2].map(|it| probes[(node + it) % 3].freezes.lock().unwrap());
+        let mut earlier = next.range(..has_passed).map(|(at, _)| at);
+        earlier.any(|at| last.contains_key(at) && !own.contains_key(at))
+    };
+    let client = site.client::<Slow>().await;
+    let write_until = async |holds: &dyn Fn() -> bool| {
+        // The comparisons are 200 freezes apart, and a busy machine lengthens each freeze.
+        let end = Instant::now() + Duration::from_secs(600);
+        while !holds() {
+            assert!(Instant::now() < end, "no such comparison has come");
+            client.submit(0).await.unwrap();
+            sleep(2 * FREEZE).await;
+        }
+    };
+
+    write_until(&|| (0..3).any(is_spared)).await;
+    let wrong = (0..3).find(|node| is_spared(*node)).unwrap();
+    probes[wrong].is_wrong.store(true, SeqCst);
+    write_until(&|| !minorities.lock().unwrap().is_empty()).await;
+    assert_eq!(minorities.lock().unwrap()[0], NodeId(wrong as u64 + 1));
+}
