@@ -6,7 +6,7 @@
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
-use super::shared::Shared;
+use super::shared::{Freezes, Shared};
 
 /// The length of a freeze from which clients gain more by another node than their retries cost.
 const LONG: Duration = Duration::from_millis(50);
@@ -24,18 +24,6 @@ const OVERRUN: Duration = Duration::from_secs(10);
 pub(super) enum Freeze {
     Snapshot,
     Digest,
-}
-
-/// The recent freezes of an engine.
-#[derive(Default)]
-pub(crate) struct Freezes {
-    /// The length of the last freeze of each purpose.
-    snapshot: Duration,
-    digest: Duration,
-    /// The time until which other nodes should serve the clients.
-    redirects_until: Option<Instant>,
-    /// The time at which the next regular snapshot became due.
-    due: Option<Instant>,
 }
 
 impl Freezes {

@@ -12,7 +12,6 @@ use bytes::Bytes;
 use synod_core::{Chunks, LogIndex, NodeId};
 
 use super::control::{Control, Transfer};
-use super::freezes::Freezes;
 use super::origin::Origin;
 use super::records::Records;
 use crate::durable;
@@ -89,6 +88,18 @@ pub(crate) struct Comparisons {
     pub(crate) intake: Weak<Mutex<Intake>>,
     /// The entry of that repair once it has ended, or the reason why it has failed.
     pub(crate) repaired: Option<Result<LogIndex, String>>,
+}
+
+/// The recent freezes of an engine.
+#[derive(Default)]
+pub(crate) struct Freezes {
+    /// The length of the last freeze of each purpose.
+    pub(super) snapshot: Duration,
+    pub(super) digest: Duration,
+    /// The time until which other nodes should serve the clients.
+    pub(super) redirects_until: Option<Instant>,
+    /// The time at which the next regular snapshot became due.
+    pub(super) due: Option<Instant>,
 }
 
 /// The running queries, and the bounds of the state that they see.
