@@ -105,8 +105,8 @@ impl Follower {
 
     /// Campaigns early, because the leader has refused a new link: its process has probably
     /// ended. The voters take turns in the order of their ids, so that they do not split the vote.
-    /// Random time-outs remain the fallback, because a ranking alone can stall (thesis §3.4). A
-    /// lease still ends first (§6.4.1).
+    /// Random time-outs remain the fallback, because a ranking alone can stall (Raft §5.2). A
+    /// lease still ends first (dissertation §6.4.1).
     pub(crate) fn on_leader_gone(&mut self, node: &Node) {
         self.on_leader_unlinked(node);
         if !node.config.pre_vote || node.config.witness {

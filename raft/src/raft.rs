@@ -150,8 +150,8 @@ impl Raft {
     }
 
     /// Leaves one of two early pre-votes: that of the longer log, or else of the lower id. If both
-    /// succeeded, the two nodes would split the vote. A pre-vote changes no term (thesis §9.6), so
-    /// withdrawing one is safe.
+    /// succeeded, the two nodes would split the vote. A pre-vote changes no term (dissertation
+    /// §9.6), so withdrawing one is safe.
     fn meet_rival(&mut self, rival: NodeId, last: Position) {
         let attempt = match &self.role {
             Role::Candidate(candidate) if candidate.is_early => candidate.attempt,

@@ -184,7 +184,7 @@ pub enum Link {
     /// A new incarnation is up. Messages that were sent on earlier ones no longer arrive.
     Up(LinkId),
     /// The peer cannot be reached now. For a link that is already down, it says that the peer has
-    /// refused a new connection, as happens when its process has ended.
+    /// refused a new connection and opened none itself, as happens when its process has ended.
     Down,
 }
 
