@@ -10,9 +10,9 @@ use serde::{Deserialize, Serialize};
 use synod::encoding::{self, EncodingError};
 use synod::{Event, NodeId, Server, ServerBuilder};
 use synod_testkit::wait::eventually;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
-use crate::support::{Site, all_ready, on_each_log, replicated};
+use crate::support::{PATIENCE, Site, all_ready, on_each_log, replicated};
 
 /// The shortest freeze that counts as long.
 const FREEZE: Duration = Duration::from_millis(50);
@@ -32,13 +32,17 @@ struct Probe {
     commands: AtomicU64,
     /// The beginning of each freeze, by the number of commands before it.
     freezes: Mutex<BTreeMap<u64, Instant>>,
+    /// Whether `apply` waits, and whether the digest does.
+    is_stalled: AtomicBool,
     is_held: AtomicBool,
     is_wrong: AtomicBool,
 }
 
 replicated!(Slow, u64 => u64,
     fn apply(&mut self, counter: u64) -> u64 {
-        self.probe.as_ref().unwrap().commands.fetch_add(1, SeqCst);
+        let probe = self.probe.as_ref().unwrap();
+        wait_while(&probe.is_stalled);
+        probe.commands.fetch_add(1, SeqCst);
         let count = self.counters.entry(counter).or_default();
         *count += 1;
         *count
@@ -56,12 +60,16 @@ replicated!(Slow, u64 => u64,
         let commands = probe.commands.load(SeqCst);
         probe.freezes.lock().unwrap().insert(commands, Instant::now());
         std::thread::sleep(FREEZE);
-        while probe.is_held.load(SeqCst) {
-            std::thread::sleep(FREEZE);
-        }
+        wait_while(&probe.is_held);
         Ok(digest + u64::from(probe.is_wrong.load(SeqCst)))
     }
 );
+
+fn wait_while(flag: &AtomicBool) {
+    while flag.load(SeqCst) {
+        std::thread::sleep(Duration::from_millis(5));
+    }
+}
 
 /// Founds three nodes, which have learnt the length of their freezes from a comparison.
 async fn found(
@@ -92,39 +100,39 @@ async fn the_followers_serve_the_clients_while_the_leader_freezes_its_state() {
         // Shorter than an attempt, after which a client would leave the leader by itself. A busy
         // machine may miss it, so the scene repeats.
         let hurried = Duration::from_millis(900);
-        let mut counters = 0..;
+        let mut counters = 1..;
 
         eventually(async || {
-            let client = site.client::<Slow>().await.with_timeout(hurried);
+            let client = site.client::<Slow>().await;
+            client.submit(0).await.unwrap();
+            let client = client.with_timeout(hurried);
             let leader = site.admin().leader().await.unwrap().node.0 as usize - 1;
-            let (probe, follower) = (&probes[leader], &probes[(leader + 1) % 3]);
-            let has_ended = AtomicBool::new(false);
+            let (server, probe) = (&servers[leader], &probes[leader]);
+
+            // The freeze waits behind a command, so that the leader accepts the first writes.
+            probe.is_stalled.store(true, SeqCst);
+            probe.is_held.store(true, SeqCst);
+            let follower = servers[(leader + 1) % 3].client().with_timeout(PATIENCE);
+            follower.submit(0).await.ok();
+            sleep(FREEZE).await;
             let write = async |counter| {
-                for expected in (1..).take_while(|_| !has_ended.load(SeqCst)) {
+                for expected in 1..=3 {
                     assert_eq!(client.submit(counter).await.ok()?, expected);
                 }
                 client.query(&()).await.ok()
             };
-            let writes = join_all(counters.by_ref().take(8).map(write));
-
-            let freeze = async {
+            let writes = async {
                 sleep(FREEZE).await;
-                probe.is_held.store(true, SeqCst);
-                let stop = async {
-                    let lead = || follower.commands.load(SeqCst) > probe.commands.load(SeqCst) + 40;
-                    let has_led = timeout(2 * hurried, eventually(async || lead())).await;
-                    has_ended.store(true, SeqCst);
-                    has_led.is_ok()
-                };
-                tokio::select! {
-                    _ = servers[leader].node().snapshot() => unreachable!("it is held"),
-                    has_led = stop => has_led,
-                }
+                let outcomes = join_all(counters.by_ref().take(8).map(write)).await;
+                probe.is_held.store(false, SeqCst);
+                outcomes
             };
-            let (outcomes, has_led) = tokio::join!(writes, freeze);
-            probe.is_held.store(false, SeqCst);
-            servers[leader].node().snapshot().await.ok();
-            has_led && outcomes.iter().all(Option::is_some)
+            let release = async {
+                sleep(3 * FREEZE).await;
+                probe.is_stalled.store(false, SeqCst);
+            };
+            let (_, outcomes, ()) = tokio::join!(server.node().snapshot(), writes, release);
+            outcomes.iter().all(Option::is_some)
         })
         .await;
     })
