@@ -1,4 +1,4 @@
-//! The last failure of the connection to each node, for the text of errors.
+//! The state of the link to each node, and its last failure for the text of errors.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -25,6 +25,8 @@ struct Peer {
     failure: Option<String>,
     /// The last time at which a second process with its id was refused.
     duplicated: Option<Instant>,
+    /// The last time at which a link to it has ended.
+    closed: Option<Instant>,
 }
 
 impl Reachability {
@@ -56,6 +58,7 @@ impl Reachability {
             Up { peer, link, .. } => self.update(*peer, |it| it.link = it.link.max(Some(*link))),
             Down { peer, link, why } => {
                 self.update(*peer, |it| it.link = it.link.filter(|now| now != link));
+                self.update(*peer, |it| it.closed = Some(Instant::now()));
                 self.failed(*peer, why);
             }
             Refused {
@@ -84,6 +87,17 @@ impl Reachability {
         nodes
             .iter()
             .find_map(|(node, it)| (it.duplicated?.elapsed() < DUPLICATE).then_some(*node))
+    }
+
+    pub(super) fn has_link(&self, node: NodeId) -> bool {
+        lock(&self.0).get(&node).is_some_and(|it| it.link.is_some())
+    }
+
+    /// Returns the time since the last end of a link that has not come back.
+    pub(super) fn since_last_loss(&self) -> Option<Duration> {
+        let nodes = lock(&self.0);
+        let lost = nodes.values().filter(|it| it.link.is_none());
+        Some(lost.filter_map(|it| it.closed).max()?.elapsed())
     }
 
     /// Returns advice for a request without an answer.

@@ -22,6 +22,9 @@ use crate::wire::{
 /// The shortest time between two evaluations of a watched query whose answer stays the same.
 const WATCH_PAUSE: Duration = Duration::from_millis(10);
 
+/// The time after the end of a link in which a node expects the election of another leader.
+const ELECTION: Duration = Duration::from_millis(100);
+
 /// The state that all clients of a server share.
 pub(crate) struct Endpoint {
     pub(crate) node: Handle,
@@ -67,6 +70,10 @@ impl Endpoint {
         let (id, attempt, answer) = match call {
             Call::Recent(query) => (query.id, 1, Box::pin(self.read_recent(query)).await),
             Call::Session(request) => {
+                // A first attempt is spared the check. If it is refused, the next follows at once.
+                if request.attempt > 1 && needs_leader(&request.call) {
+                    Box::pin(self.await_election()).await;
+                }
                 if let Some(answer) = self.objection(&request.call).await {
                     (request.id, request.attempt, answer)
                 } else {
@@ -94,6 +101,25 @@ impl Endpoint {
             attempt,
             leader: self.node.leader(),
             answer,
+        }
+    }
+
+    /// Waits for the successor of a leader whose link has just ended. A client that is refused
+    /// pauses, and would miss the end of the election.
+    ///
+    /// The wait ends [`ELECTION`] after the link, for all calls. In a longer outage they are refused
+    /// at once, so that a client that gives up knows that its command has had no effect.
+    async fn await_election(&self) {
+        let peers = &self.operations.peers;
+        let is_reachable = |leader| leader == self.node.node() || peers.has_link(leader);
+        let rest = peers
+            .since_last_loss()
+            .and_then(|it| ELECTION.checked_sub(it));
+        if let Some(rest) = rest
+            && !self.node.leader().is_some_and(is_reachable)
+        {
+            let has_leader = |status: &Status| status.leader.is_some_and(is_reachable);
+            self.node.wait_for_status(has_leader, rest).await.ok();
         }
     }
 
@@ -216,6 +242,16 @@ impl Endpoint {
         let has_applied = |status: &Status| status.applied > index;
         !within.is_zero() && self.node.wait_for_status(has_applied, within).await.is_ok()
     }
+}
+
+const fn needs_leader(call: &ClientCall) -> bool {
+    !matches!(
+        call,
+        ClientCall::Read {
+            level: ReadLevel::Stale | ReadLevel::Session(_),
+            ..
+        }
+    )
 }
 
 /// Replaces a result that is too long for a frame. It would end the connection at each retry.
