@@ -107,8 +107,8 @@ impl Endpoint {
     /// Waits for the successor of a leader whose link has just ended. A client that is refused
     /// pauses, and would miss the end of the election.
     ///
-    /// The wait ends [`ELECTION`] after the link, for all calls. In a longer outage they are refused
-    /// at once, so that a client that gives up knows that its command has had no effect.
+    /// The wait ends [`ELECTION`] after the last loss of any link, for all calls. Later they are
+    /// refused at once, so that a client that gives up knows that its command has had no effect.
     async fn await_election(&self) {
         let peers = &self.operations.peers;
         let is_reachable = |leader| leader == self.node.node() || peers.has_link(leader);
