@@ -39,7 +39,8 @@ pub fn is_free(port: u16) -> bool {
     // The probe does not listen. A child that another test is starting has copies of all
     // descriptors until its `exec`, and the copy of a listener would keep the port.
     let probe = Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();
-    probe.set_reuse_address(true).unwrap();
+    // As a server does. On Windows the option would allow a port that is in use.
+    probe.set_reuse_address(cfg!(unix)).unwrap();
     let address = SocketAddr::from(([127, 0, 0, 1], port));
     probe.bind(&address.into()).is_ok()
 }

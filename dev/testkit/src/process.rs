@@ -1,13 +1,28 @@
 //! Child processes that do not outlive their test.
 
+use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::path::Path;
 use std::process::{Child, Command, ExitStatus};
 
 #[cfg(feature = "programs")]
-pub use rustix::process::Signal;
+mod signal;
 
 use crate::wait::until;
+#[cfg(feature = "programs")]
+pub use signal::{Signal, send_signal};
+
+/// Declares tests that cannot be compiled for this system, so that it reports them as ignored.
+#[macro_export]
+macro_rules! unavailable {
+    ($reason:literal: $($test:ident),+) => {$(
+        #[test]
+        #[ignore = $reason]
+        fn $test() {
+            panic!($reason);
+        }
+    )+};
+}
 
 /// A child process that is killed when this value is dropped.
 #[derive(Debug)]
@@ -23,8 +38,7 @@ impl Process {
     /// Sends a signal.
     #[cfg(feature = "programs")]
     pub fn signal(&self, signal: Signal) {
-        let id = rustix::process::Pid::from_child(&self.0);
-        rustix::process::kill_process(id, signal).unwrap();
+        send_signal(self.0.id(), signal);
     }
 
     /// Waits for the end of the process, with a time-out.
@@ -39,6 +53,14 @@ impl Drop for Process {
         // The process may have ended by itself.
         drop(self.0.kill().and_then(|()| self.0.wait()));
     }
+}
+
+/// Returns whether a kill has ended a process.
+pub fn was_killed(status: ExitStatus) -> bool {
+    #[cfg(unix)]
+    return std::os::unix::process::ExitStatusExt::signal(&status) == Some(9);
+    #[cfg(windows)]
+    return status.code() == Some(1);
 }
 
 /// The result of a program that has ended.
@@ -101,16 +123,26 @@ pub fn under_memory_cap(mebibytes: usize, test: impl FnOnce()) {
         return test();
     }
 
-    let script = format!("ulimit -d {} && exec \"$0\" \"$@\"", mebibytes << 10);
-    let mut command = Command::new("sh");
-    command.env(CHILD, "1").args(["-c", &script]);
+    let mut command = with_memory_cap(std::env::current_exe().unwrap(), mebibytes);
+    command.env(CHILD, "1");
     // By default, glibc keeps freed memory for the thread that had it. A budget would then count
     // twice whenever its work moves to another thread.
     command.env("MALLOC_ARENA_MAX", "1");
-    command.arg(std::env::current_exe().unwrap());
     // The harness names a thread after its test.
     command.args(["--exact", std::thread::current().name().unwrap()]);
     Outcome::of(&mut command).says(0, " 1 passed");
+}
+
+/// Returns the command for a program. On Linux, it aborts if its heap and its stacks exceed
+/// `mebibytes`.
+pub fn with_memory_cap(program: impl AsRef<OsStr>, mebibytes: usize) -> Command {
+    if !cfg!(target_os = "linux") {
+        return Command::new(program);
+    }
+    let script = format!("ulimit -d {} && exec \"$0\" \"$@\"", mebibytes << 10);
+    let mut command = Command::new("/bin/sh");
+    command.args(["-c", &script]).arg(program);
+    command
 }
 
 /// Opens a file for the output of a process, which continues after a restart.
@@ -119,7 +151,7 @@ pub fn log_file(path: impl AsRef<Path>) -> File {
     file.unwrap()
 }
 
-/// Returns the command lines of the running processes that name `directory`.
+/// Returns the command lines of the running processes that name `directory`. This needs Linux.
 pub fn processes_about(directory: &Path) -> Vec<String> {
     let directory = directory.to_str().unwrap();
     let all = fs::read_dir("/proc").unwrap().flatten();

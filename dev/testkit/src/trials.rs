@@ -56,6 +56,12 @@ pub fn needing<T, E: ToString>(
     })
 }
 
+/// Returns a test that is ignored on Windows, because it needs the signals or the shell of Unix.
+pub fn on_unix(name: impl Into<String>, test: impl FnOnce() + Send + 'static) -> Trial {
+    let find = || cfg!(unix).then_some(()).ok_or("needs Unix");
+    needing(name, find, |()| test())
+}
+
 /// Marks a test as `#[ignore = "reason"]` does: it runs only with `--include-ignored` or
 /// `--ignored`.
 pub fn ignored(reason: impl ToString + Send + 'static, trial: Trial) -> Trial {
