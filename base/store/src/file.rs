@@ -23,6 +23,7 @@ use futures::channel::oneshot;
 use crate::error::StoreError;
 use crate::store::{Record, Store};
 use crate::strength::Linearizable;
+use crate::system::{self, retry_in_use, sync_directory};
 use crate::table::Table;
 
 // The names are those that `synod-id` has always used. With others, its ids would begin again.
@@ -60,7 +61,7 @@ impl FileStore {
     pub fn open(directory: impl AsRef<Path>) -> Result<Self, StoreError> {
         let given = directory.as_ref();
         let start = || {
-            let directory = given.canonicalize()?;
+            let directory = system::resolve(given)?;
             fs::read_dir(&directory)?;
             let (sender, jobs) = sync_channel::<Job>(MAX_QUEUED);
             let run = move || jobs.into_iter().for_each(|job| job(&directory));
@@ -145,34 +146,37 @@ fn take_turn(directory: &Path) -> Result<File, StoreError> {
     locked.map_err(|error| unusable(&path, &error))
 }
 
-/// The file that will replace the records. It is removed when it is dropped.
+/// The file that will replace the records.
 ///
 /// If an operator removes the lock file, two writers run at once. So each writer creates its draft,
 /// removes all others, and only then reads the records. The draft of an earlier writer is then
 /// either gone, which fails its rename, or is the file that the later writer reads.
 struct Draft {
     file: File,
-    path: PathBuf,
+    name: DraftName,
 }
+
+/// The name of a draft, which is removed when this is dropped.
+struct DraftName(PathBuf);
 
 impl Draft {
     fn begin(directory: &Path) -> Result<Self, StoreError> {
         let random = RandomState::new().hash_one(0);
         let path = directory.join(format!("{FILE}.new{random:016x}"));
         let file = create(directory, &path).map_err(|error| unusable(&path, &error))?;
-        let draft = Self { file, path };
+        let name = DraftName(path);
         let unlisted = |error| unusable(directory, &error);
         for entry in fs::read_dir(directory).map_err(unlisted)? {
             let entry = entry.map_err(unlisted)?;
             if entry.file_name().to_str().is_some_and(is_draft)
-                && entry.path() != draft.path
-                && let Err(error) = fs::remove_file(entry.path())
+                && entry.path() != name.0
+                && let Err(error) = system::remove_file(entry.path())
                 && error.kind() != io::ErrorKind::NotFound
             {
                 return Err(unusable(&entry.path(), &error));
             }
         }
-        Ok(draft)
+        Ok(Self { file, name })
     }
 
     fn commit(mut self, directory: &Path, bytes: &[u8]) -> Result<(), StoreError> {
@@ -185,8 +189,10 @@ impl Draft {
             .file
             .write_all(bytes)
             .and_then(|()| self.file.sync_all());
-        written.map_err(|error| unusable(&self.path, &error))?;
-        match fs::rename(&self.path, &path) {
+        written.map_err(|error| unusable(&self.name.0, &error))?;
+        // On Windows, the removal by another writer may take effect only when the file is closed.
+        drop(self.file);
+        match system::rename(&self.name.0, &path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Err(StoreError::Unreachable(
                 format!("another writer of {path:?} has not waited: do not remove {FILE}.lock"),
             )),
@@ -197,10 +203,10 @@ impl Draft {
     }
 }
 
-impl Drop for Draft {
+impl Drop for DraftName {
     fn drop(&mut self) {
         // A commit has renamed the file. If the removal fails, the next writer repeats it.
-        fs::remove_file(&self.path).ok();
+        fs::remove_file(&self.0).ok();
     }
 }
 
@@ -218,12 +224,8 @@ fn is_draft(name: &str) -> bool {
 /// write by another user does not lock out a service.
 fn create(directory: &Path, path: &Path) -> io::Result<File> {
     let file = File::create_new(path)?;
-    #[cfg(unix)]
     if let Ok(model) = (directory.join(FILE).metadata()).or_else(|_| directory.metadata()) {
-        use std::os::unix::fs::{MetadataExt as _, fchown};
-        // Each member may set the group, and only root the owner.
-        fchown(&file, None, Some(model.gid())).ok();
-        fchown(&file, Some(model.uid()), None).ok();
+        system::copy_owner(&model, &file);
     }
     Ok(file)
 }
@@ -244,7 +246,7 @@ fn load(directory: &Path) -> Result<Table, StoreError> {
             "{path:?} must not be a symbolic link: replace it with its target, under the name {FILE}"
         )));
     }
-    match fs::read(&path) {
+    match retry_in_use(|| fs::read(&path)) {
         Ok(bytes) => decode(&bytes).ok_or_else(|| {
             StoreError::Unusable(format!(
                 "{path:?} is damaged or of a later format: upgrade this program, or remove the file and proceed as for a lost store"
@@ -253,14 +255,6 @@ fn load(directory: &Path) -> Result<Table, StoreError> {
         Err(error) if error.kind() == io::ErrorKind::NotFound && directory.is_dir() => Ok(Table::default()),
         Err(error) => Err(unusable(&path, &error)),
     }
-}
-
-fn sync_directory(directory: &Path) -> io::Result<()> {
-    // Other systems cannot sync a directory.
-    if cfg!(unix) {
-        File::open(directory)?.sync_all()?;
-    }
-    Ok(())
 }
 
 fn unusable(path: &Path, error: &io::Error) -> StoreError {

@@ -27,6 +27,9 @@ mod memory;
 mod store;
 mod strength;
 #[cfg(feature = "std")]
+#[doc(hidden)]
+pub mod system;
+#[cfg(feature = "std")]
 mod table;
 
 pub use error::StoreError;

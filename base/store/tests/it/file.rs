@@ -79,8 +79,8 @@ async fn a_write_beyond_the_limit_is_refused() {
     assert_eq!(store.write("k", 0, "small".into()).await, Ok(true));
 }
 
-#[cfg(unix)]
 #[tokio::test]
+#[cfg_attr(windows, ignore = "a removed file may keep its name on Windows")]
 async fn writers_exclude_each_other_while_the_lock_file_is_removed() {
     let directory = tempdir().unwrap();
     let count = async || {
@@ -103,6 +103,13 @@ async fn writers_exclude_each_other_while_the_lock_file_is_removed() {
         fs::read_dir(&directory).unwrap().count() <= 2,
         "a draft is left"
     );
+}
+
+#[cfg(windows)]
+#[test]
+#[ignore = "needs the modes of Unix"]
+fn a_write_keeps_the_mode_and_refuses_a_link() {
+    panic!("needs the modes of Unix");
 }
 
 #[cfg(unix)]
