@@ -69,7 +69,8 @@ has_ipv6() { grep -qs '^0\{31\}1 ' /proc/net/if_inet6; }
 
 # Prints patterns for the tests that this machine cannot run. It does not rely on the reasons that the tests give.
 impossible_tests() {
-    may_mount || say 'a_full_disk_ends_the_log_and_loses_nothing
+    may_mount || say 'the_suite_judges_in_a_container
+a_full_disk_ends_the_log_and_loses_nothing
 a_full_disk_ends_a_node_and_loses_nothing
 disk::a_full_disk_refuses_new_data_and_keeps_sessions'
     may_trace || say 'a_kill_at_any_sync_loses_nothing
@@ -95,7 +96,8 @@ words::the_words_have_zookeepers_forms
 zookeeper_gives_the_same_transcripts
 nodes_and_sessions_end_as_in_zookeeper'
     # Other file systems may not show which pages are unwritten.
-    stat -f -c %T "${TMPDIR:-/tmp}" "$CARGO_TARGET_DIR" | grep '^ext' >/dev/null || say 'power_loss::.*'
+    stat -f -c %T "${TMPDIR:-/tmp}" "$CARGO_TARGET_DIR" | grep -E '^(ext|xfs|btrfs)' >/dev/null || say 'power_loss::.*
+the_suite_judges_in_a_container'
     has_ipv6 || say 'nodes_join_over_ipv6'
 }
 

@@ -43,6 +43,7 @@ mod storage;
 mod storage_rig;
 mod storage_rules;
 mod transport;
+mod unwritten;
 mod workload;
 
 use alloc::string::String;

@@ -11,10 +11,11 @@ use std::path::{Path, PathBuf};
 use std::{env, fs};
 
 use super::factories::ReopenStorage;
-use super::page_cache::{Durable, list, unwritten_pages};
+use super::page_cache::{Durable, list};
 use super::race::catching;
 use super::script::needs_sync;
 use super::storage_rules::each_kind;
+use super::unwritten::Probe;
 use super::{Outcome, Violation, rule, violation};
 use crate::io::{LogStorage, StorageError};
 use crate::replicated_log::LogRecord;
@@ -34,9 +35,13 @@ use crate::replicated_log::LogRecord;
 ///
 /// When a write returns, the factory asks the kernel which pages of the files are unwritten. It
 /// undoes their changes, and the suite opens the result. Files that the engine can do without may
-/// therefore stay unsynced. This needs no privileges, but Linux and a file system such as ext4: not
-/// tmpfs, and in a container a volume instead of overlayfs. The factory tries it on a file of its
-/// own. If that fails, the suite checks the other rules and ends with [`rule::POWER_LOSS`].
+/// therefore stay unsynced. This needs no privileges, but Linux and a file system such as ext4, XFS
+/// or btrfs, also below the overlayfs of a container. The factory tries it on a file of its own. If
+/// that fails, as on tmpfs, the suite checks the other rules and ends with [`rule::POWER_LOSS`].
+///
+/// On btrfs and overlayfs, the factory asks by copying a byte of each changed page onto itself.
+/// That can disturb an engine that truncates a file or uses `O_DIRECT` on a thread of its own, after
+/// its write has returned. Test such an engine on ext4 or XFS.
 ///
 /// ext4 writes a file early if it replaces another, as with `fs::write` or a rename, which hides a
 /// missing sync. So the factory first writes each kind of record with one file removed, and sees
@@ -72,10 +77,10 @@ impl<F> OnDisk<F> {
     {
         let mut directory = Scratch::under(&env::temp_dir());
         // Temporary files are often in memory, where a sync does nothing.
-        if !directory.shows_syncs {
+        if directory.probe.is_none() {
             let program = env::current_exe().unwrap_or_default();
             let other = program.parent().map(Scratch::under);
-            directory = other.filter(|it| it.shows_syncs).unwrap_or(directory);
+            directory = other.filter(|it| it.probe.is_some()).unwrap_or(directory);
         }
 
         Self {
@@ -115,6 +120,7 @@ impl<F: FnMut(&Path) -> Result<S, E>, S: LogStorage, E: Display> OnDisk<F> {
 
     /// Finds the files that the last of `records` replaces without a sync.
     async fn survey(&mut self, records: &[LogRecord]) -> Option<()> {
+        let probe = self.directory.probe?;
         let storage = self.trial(records, None).await?;
         let names = list(&self.directory.path).ok()?;
         drop(storage);
@@ -123,7 +129,9 @@ impl<F: FnMut(&Path) -> Result<S, E>, S: LogStorage, E: Display> OnDisk<F> {
             // A file that the storage only appends to comes back shorter.
             if let Some((_, len)) = file
                 && let Some(Some(_open)) = catching(self.trial(records, Some(&path))).await
-                && unwritten_pages(&path).is_ok_and(|pages| !pages.is_empty())
+                && probe
+                    .unwritten_pages(&path, &[])
+                    .is_ok_and(|pages| !pages.is_empty())
                 && path.metadata().is_ok_and(|new| new.len() == len)
             {
                 self.durable.unsynced.insert(path);
@@ -154,7 +162,7 @@ where
     type Storage = S;
 
     async fn fresh(&mut self) -> Result<S, StorageError> {
-        if self.directory.shows_syncs && !mem::replace(&mut self.is_surveyed, true) {
+        if self.directory.probe.is_some() && !mem::replace(&mut self.is_surveyed, true) {
             let records = each_kind();
             for last in (0..records.len()).filter(|last| needs_sync(&records[*last])) {
                 // The checks report a storage that fails on these records.
@@ -169,15 +177,18 @@ where
     }
 
     fn note_durable_data(&mut self) -> Result<(), StorageError> {
-        if !self.directory.shows_syncs {
+        let Some(probe) = self.directory.probe else {
             return Ok(());
-        }
-        self.directory.run("read", |it| self.durable.observe(it))
+        };
+        self.directory
+            .run("read", |it| self.durable.observe(it, probe))
     }
 
     async fn reopen_after_power_loss(&mut self) -> Result<Option<S>, StorageError> {
-        if self.directory.shows_syncs
-            && self.directory.run("write", |it| self.durable.restore(it))?
+        if let Some(probe) = self.directory.probe
+            && self
+                .directory
+                .run("write", |it| self.durable.restore(it, probe))?
         {
             return self.reopen().await.map(Some);
         }
@@ -185,13 +196,16 @@ where
     }
 
     fn on_unchecked_durability(&self) -> Result<(), Violation> {
-        let reason = match self.directory.shows_syncs {
+        let reason = match self.directory.probe {
             _ if self.may_skip_durability => return Ok(()),
-            true => "the storage keeps no data there",
-            false => "that needs Linux and a file system such as ext4, which `under` selects",
+            Some(_) => "the storage keeps no data there; let it use the directory that it is given",
+            None if cfg!(target_os = "linux") => {
+                "its file system shows no syncs; choose a directory on ext4, XFS or btrfs with `under`"
+            }
+            None => "only Linux shows syncs; run the test there",
         };
         let what = format!(
-            "durability not checked in {}: {reason}. `allow_unchecked_durability` accepts this",
+            "durability not checked in {}: {reason}, or accept this with `allow_unchecked_durability`",
             self.directory.path.display()
         );
         Err(violation(rule::POWER_LOSS, what))
@@ -207,16 +221,16 @@ impl<F> fmt::Debug for OnDisk<F> {
 /// A directory that is removed with this value.
 struct Scratch {
     path: PathBuf,
-    /// Whether its file system shows unwritten pages.
-    shows_syncs: bool,
+    /// The way in which its file system shows unwritten pages, if it does.
+    probe: Option<Probe>,
 }
 
 impl Scratch {
     fn under(parent: &Path) -> Self {
         let random = RandomState::new().hash_one(());
         let path = parent.join(format!("synod-conform-{random:016x}"));
-        let shows_syncs = Durable::calibrate(&path).unwrap_or(false);
-        Self { path, shows_syncs }
+        let probe = Probe::calibrate(&path);
+        Self { path, probe }
     }
 
     /// Runs an operation on the directory, and names both in its error.

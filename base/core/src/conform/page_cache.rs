@@ -4,13 +4,12 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use std::fs::{self, File};
-use std::io::{self, Seek, Write};
+use std::io::{self, Write};
 #[cfg(target_os = "linux")]
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-/// The smallest size of a page, in bytes.
-const PAGE: usize = 4096;
+use super::unwritten::{PAGE, Probe};
 
 /// How often a directory is read while a thread of the engine keeps changing it.
 const ATTEMPTS: usize = 100;
@@ -30,28 +29,10 @@ pub(super) struct Durable {
 type Names = BTreeMap<PathBuf, Option<(u64, u64)>>;
 
 impl Durable {
-    /// Returns whether unwritten pages can be told from written ones in `directory`.
-    pub(super) fn calibrate(directory: &Path) -> io::Result<bool> {
-        fs::create_dir_all(directory)?;
-        let path = directory.join("calibration");
-        let mut file = File::create(&path)?;
-
-        // Another process may sync the whole file system at any time, so one sighting is enough.
-        let (mut sees_writes, mut sees_syncs) = (false, true);
-        for _ in 0..3 {
-            file.rewind()?;
-            file.write_all(&[1; PAGE])?;
-            sees_writes |= unwritten_pages(&path)? == [0];
-            file.sync_data()?;
-            sees_syncs &= unwritten_pages(&path)?.is_empty();
-        }
-        Ok(sees_writes && sees_syncs)
-    }
-
     /// Takes over the written pages of `directory`. The others keep their earlier content.
-    pub(super) fn observe(&mut self, directory: &Path) -> io::Result<()> {
+    pub(super) fn observe(&mut self, directory: &Path, probe: Probe) -> io::Result<()> {
         for _ in 0..ATTEMPTS {
-            match self.read(directory) {
+            match self.read(directory, probe) {
                 Ok(true) => return Ok(()),
                 Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
                 // A mix of files from before and after a compaction is no state of the directory.
@@ -63,7 +44,7 @@ impl Durable {
 
     /// Replaces the files of `directory` by their durable content. Returns `false` if they were
     /// empty: the storage keeps its data elsewhere.
-    pub(super) fn restore(&mut self, directory: &Path) -> io::Result<bool> {
+    pub(super) fn restore(&mut self, directory: &Path, probe: Probe) -> io::Result<bool> {
         let has_data = list(directory)?.values().flatten().any(|(_, len)| *len > 0);
         fs::remove_dir_all(directory)?;
         fs::create_dir(directory)?;
@@ -82,18 +63,20 @@ impl Durable {
         }
 
         // The new files have other inodes, and a start may dirty their pages.
-        self.observe(directory)?;
+        self.observe(directory, probe)?;
         Ok(has_data)
     }
 
     /// Returns `false`, and changes nothing, if the directory has changed meanwhile.
-    fn read(&mut self, directory: &Path) -> io::Result<bool> {
+    fn read(&mut self, directory: &Path, probe: Probe) -> io::Result<bool> {
+        let earlier = |inode: u64| self.files.get(&inode).map_or(&[][..], |(_, bytes)| bytes);
+
         // Ask about all files before reading any, to be faster than a sync in the background.
         let names = list(directory)?;
         let mut unwritten = Vec::new();
         for (path, file) in &names {
             if let Some((inode, _)) = file {
-                unwritten.push((path, *inode, unwritten_pages(path)?));
+                unwritten.push((path, *inode, probe.unwritten_pages(path, earlier(*inode))?));
             }
         }
 
@@ -106,8 +89,8 @@ impl Durable {
             {
                 pages = (0..content.len()).step_by(PAGE).collect();
             }
-            let earlier = self.files.get(&inode).map_or(&[][..], |(_, bytes)| bytes);
-            files.insert(inode, (File::open(path)?, revert(content, &pages, earlier)));
+            let durable = revert(content, &pages, earlier(inode));
+            files.insert(inode, (File::open(path)?, durable));
         }
 
         let is_steady = names == list(directory)?;
@@ -132,34 +115,6 @@ pub(super) fn list(directory: &Path) -> io::Result<Names> {
         }
     }
     Ok(names)
-}
-
-/// Returns the offsets of the pages that are dirty or being written.
-///
-/// A direct read must wait until such a page is written, so with `RWF_NOWAIT` it fails with
-/// `EAGAIN` and leaves the page as it is. Otherwise a read of one byte is refused as misaligned,
-/// which spares the disk. `cachestat` tells the same, but has no safe wrapper; `FIEMAP` misses
-/// overwrites; and `POSIX_FADV_DONTNEED` writes the pages that it is asked about.
-#[cfg(target_os = "linux")]
-pub(super) fn unwritten_pages(path: &Path) -> io::Result<Vec<usize>> {
-    use rustix::fs::{Mode, OFlags};
-    use rustix::io::{Errno, ReadWriteFlags, preadv2};
-
-    let flags = OFlags::DIRECT | OFlags::NOATIME | OFlags::CLOEXEC;
-    let file = File::from(rustix::fs::open(path, flags, Mode::empty())?);
-    let would_wait = |offset: &usize| {
-        let mut byte = [0];
-        let into = &mut [io::IoSliceMut::new(&mut byte)];
-        preadv2(&file, into, *offset as u64, ReadWriteFlags::NOWAIT) == Err(Errno::AGAIN)
-    };
-
-    let offsets = (0..file.metadata()?.len() as usize).step_by(PAGE);
-    Ok(offsets.filter(would_wait).collect())
-}
-
-#[cfg(not(target_os = "linux"))]
-pub(super) fn unwritten_pages(_: &Path) -> io::Result<Vec<usize>> {
-    Err(io::ErrorKind::Unsupported.into())
 }
 
 /// Gives the pages at these ascending offsets their earlier content. Without one, they are cut from

@@ -6,15 +6,20 @@
 
 mod plain_files;
 
+use std::env;
 use std::path::Path;
-use std::process::ExitCode;
+use std::process::{Command, ExitCode};
 
 use futures::executor::block_on;
 use synod_core::conform::{self, OnDisk, ReopenStorage, Report, Violation, rule};
 use synod_node::wal::{Wal, WalConfig};
+use synod_testkit::process::Outcome;
 use synod_testkit::trials::{self, Trial};
 
 use plain_files::{Fault, PlainFiles};
+
+/// The variable with the directory for the storages, to try another file system.
+const UNDER: &str = "SYNOD_STORAGES_UNDER";
 
 /// Each fault, and a part of the shortest sequence that shows it.
 const FAULTS: [(Fault, &str); 15] = [
@@ -42,10 +47,14 @@ fn main() -> ExitCode {
         assert_eq!(report.skipped, [rule::TORN]);
     };
     let wal = |directory: &Path| Wal::open(directory, WalConfig::default()).map(|(wal, _)| wal);
-    let files = |fault| OnDisk::new(move |directory| PlainFiles::open(directory, fault));
+    let files = |fault| {
+        placed(OnDisk::new(move |directory| {
+            PlainFiles::open(directory, fault)
+        }))
+    };
 
     let mut tests = vec![
-        losing_power("the_log_conforms", move || OnDisk::new(wal), passes),
+        losing_power("the_log_conforms", move || placed(OnDisk::new(wal)), passes),
         losing_power(
             "needless_files_may_stay_unsynced",
             move || files(Fault::None),
@@ -72,7 +81,51 @@ fn main() -> ExitCode {
             },
         )
     }));
+    if env::var_os(UNDER).is_none() {
+        let judge = |outcome: Outcome| _ = outcome.says(0, " 0 failed; 0 ignored");
+        tests.push(trials::needing(
+            "the_suite_judges_in_a_container",
+            on_overlayfs,
+            judge,
+        ));
+    }
     trials::run(tests)
+}
+
+fn placed<F>(factory: OnDisk<F>) -> OnDisk<F> {
+    match env::var_os(UNDER) {
+        Some(parent) => factory.under(parent),
+        None => factory,
+    }
+}
+
+/// Runs the other tests on the file system of containers, which only they see. Fails if the machine
+/// does not permit the mount.
+fn on_overlayfs() -> Result<Outcome, &'static str> {
+    const SCRIPT: &str = r#"mkdir -p lower upper work merged &&
+        mount -t overlay overlay -o lowerdir=lower,upperdir=upper,workdir=work merged &&
+        echo mounted && exec "$0""#;
+
+    let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let run = |namespaces: &str| {
+        let mut command = Command::new("unshare");
+        command
+            .args(namespaces.split(' '))
+            .args(["sh", "-c", SCRIPT]);
+        command
+            .arg(env::current_exe().unwrap())
+            .current_dir(&directory);
+        Outcome::of(command.env(UNDER, directory.path().join("merged")))
+    };
+    if Command::new("unshare").arg("--version").output().is_err() {
+        return Err("no unshare");
+    }
+    // This needs root, or root in a user namespace.
+    let mut outcomes = ["--mount", "--mount --user --map-root-user"]
+        .into_iter()
+        .map(run);
+    let mounted = outcomes.find(|outcome| outcome.out.starts_with("mounted"));
+    mounted.ok_or("cannot mount an overlayfs")
 }
 
 /// Returns a test that judges the result of the suite, unless durability was not checked.
