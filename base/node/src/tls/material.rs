@@ -36,8 +36,9 @@ impl TlsMaterial {
     /// [`TlsError::Pem`] if a text is not PEM, or the authorities hold anything else,
     /// [`TlsError::Missing`] if what a text should hold is not in it.
     pub fn from_pem(chain: &[u8], key: &[u8], authorities: &[u8]) -> Result<Self, TlsError> {
-        let chain = certificates(CHAIN, chain)?;
-        let key = private_key(key)?;
+        let chain = certificates(CHAIN, &text(CHAIN, chain)?)?;
+        let key = private_key(&text(KEY, key)?)?;
+        let authorities = &text(AUTHORITIES, authorities)?;
         let lists = sections(AUTHORITIES, authorities)?;
         refuse_others(AUTHORITIES, authorities, &["CERTIFICATE", "X509 CRL"])?;
         Ok(Self {
@@ -71,6 +72,7 @@ impl TlsMaterial {
     ///
     /// [`TlsError::Pem`] if the text is not PEM, or holds anything but revocation lists, or none.
     pub fn with_revocation_lists(mut self, lists: &[u8]) -> Result<Self, TlsError> {
+        let lists = &text(LISTS, lists)?;
         let found = sections(LISTS, lists)?;
         refuse_others(LISTS, lists, &["X509 CRL"])?;
         if found.is_empty() {
@@ -99,13 +101,11 @@ fn certificates(what: &'static str, pem: &[u8]) -> Result<Vec<CertificateDer<'st
 }
 
 fn sections<T: PemObject>(what: &'static str, pem: &[u8]) -> Result<Vec<T>, TlsError> {
-    check_encoding(what, pem)?;
     let read: Result<Vec<_>, _> = T::pem_slice_iter(pem).collect();
     read.map_err(|error| unreadable(what, error))
 }
 
 fn private_key(pem: &[u8]) -> Result<PrivateKeyDer<'static>, TlsError> {
-    check_encoding(KEY, pem)?;
     PrivateKeyDer::from_pem_slice(pem).map_err(|error| {
         let labels = labels(pem);
         let is_encrypted = labels.iter().any(|label| label == "ENCRYPTED PRIVATE KEY")
@@ -148,8 +148,9 @@ fn labels(pem: &[u8]) -> Vec<String> {
         .collect()
 }
 
+/// Returns a PEM text without the byte-order marks of Windows' editors, which would hide a section.
 /// Rejects other formats, which a reader of PEM would treat as a text without sections.
-fn check_encoding(what: &'static str, bytes: &[u8]) -> Result<(), TlsError> {
+fn text(what: &'static str, bytes: &[u8]) -> Result<Vec<u8>, TlsError> {
     let problem = match bytes {
         [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => {
             "it is UTF-16 (it starts with a byte-order mark); save it as ASCII or UTF-8"
@@ -161,10 +162,12 @@ fn check_encoding(what: &'static str, bytes: &[u8]) -> Result<(), TlsError> {
         [0x30, 0x80..=0x84, ..] | [0x30, _, 2, 1, 0 | 1, ..] => {
             "it is DER, not PEM; convert it: openssl x509 (or pkey, or crl) -inform DER -in FILE"
         }
-        _ if find(bytes, b"\xef\xbb\xbf-----BEGIN ") => {
-            "there is a byte-order mark before a line -----BEGIN; save it as UTF-8 without one"
+        // Joined files have a mark before each part.
+        _ => {
+            return Ok(String::from_utf8_lossy(bytes)
+                .replace('\u{feff}', "")
+                .into());
         }
-        _ => return Ok(()),
     };
     Err(unreadable(what, problem))
 }

@@ -68,24 +68,20 @@ fn a_file_of_the_wrong_kind_is_called_what_it_is() {
 
     let (c, k, t) = (chain.as_bytes(), plain.as_bytes(), trusted.as_bytes());
     TlsMaterial::from_pem(&[c, k].concat(), &[c, k].concat(), t).unwrap();
+    let saved = [&chain, &plain, &trusted].map(|text| marked(&text.replace('\n', "\r\n")));
+    TlsMaterial::from_pem(&saved[0], &saved[1], &saved[2]).unwrap();
     let refuses = |chain: &[u8], key: &[u8], trusted: &[u8], says| {
         let error = TlsMaterial::from_pem(chain, key, trusted).unwrap_err();
         assert_says(error, &[says]);
     };
 
     let as_chain = |bytes: &[u8], says| refuses(bytes, k, t, says);
-    as_chain(
-        &marked(&chain),
-        "certificate chain: there is a byte-order mark",
-    );
-    as_chain(&[c, &marked(&chain)].concat(), "byte-order mark");
     as_chain(&wide, "UTF-16");
     as_chain(signed.der(), "certificate chain: it is DER");
     as_chain(&[0x30, 0x82, 9, 9, 2, 1, 3, 0], "PKCS#12");
     as_chain(request.as_bytes(), "CERTIFICATE REQUEST");
 
     let as_key = |bytes: &[u8], says| refuses(c, bytes, t, says);
-    as_key(&marked(&plain), "private key: there is a byte-order mark");
     as_key(&key.serialize_der(), "private key: it is DER");
     as_key(encrypted.as_bytes(), "encrypted");
     as_key(legacy.as_bytes(), "encrypted");
@@ -94,6 +90,7 @@ fn a_file_of_the_wrong_kind_is_called_what_it_is() {
     refuses(c, k, ours.der(), "authorities: it is DER");
     let among_authorities = |bytes, says| refuses(c, k, &[t, bytes].concat(), says);
     among_authorities(k, "authorities: it holds a section PRIVATE KEY");
+    among_authorities(&saved[1], "authorities: it holds a section PRIVATE KEY");
     among_authorities(request.as_bytes(), "CERTIFICATE REQUEST");
     let material = TlsMaterial::from_pem(c, k, t).unwrap();
     let error = material.with_revocation_lists(t).unwrap_err().to_string();
