@@ -28,7 +28,7 @@ use synod_core::replicated_log::{
 };
 use synod_core::{Decode, Encode, LogIndex, Storage};
 use synod_node::wal::{Wal, WalConfig};
-use synod_testkit::process::Process;
+use synod_testkit::process::{Process, was_killed};
 use synod_testkit::records::{snapshot_id, snapshot_meta, stage, whole_snapshot};
 use synod_testkit::storage::{activate, compact, load_chunk, load_entries, put, put_entries};
 use synod_testkit::trials;
@@ -53,9 +53,11 @@ fn main() -> ExitCode {
     let mut tests = trials![trials::plain;
         a_kill_at_any_moment_loses_nothing_acknowledged,
         a_writer_that_acknowledges_early_is_caught,
+    ];
+    tests.extend(trials![trials::on_unix;
         a_limit_on_files_ends_the_log_and_loses_nothing,
         a_log_goes_on_when_the_process_may_open_nothing_more,
-    ];
+    ]);
     tests.push(trials::needing(
         "a_full_disk_ends_the_log_and_loses_nothing",
         full_disk,
@@ -269,10 +271,7 @@ fn kill_often(role: &str, times: u64, seed: u64) -> Result<LogIndex, String> {
         thread::sleep(Duration::from_micros(rng.below(30_000)));
         child.0.kill().unwrap();
         let status = child.0.wait().unwrap();
-        assert!(
-            status.code().is_none(),
-            "the writer ended by itself: {status}"
-        );
+        assert!(was_killed(status), "the writer ended by itself: {status}");
         heard.lines().for_each(|line| said.hear(&line.unwrap()));
         let held = check(path, &said.allowed());
         last = held.map_err(|error| format!("round {round} of seed {seed}: {error}"))?;

@@ -98,6 +98,8 @@ const FOREIGN: &[&str] = &[
     "async-trait",
     "bytes",
     "crc32fast",
+    // The free space of a disk on Windows.
+    "fs4",
     "futures",
     "getrandom",
     "rustix",

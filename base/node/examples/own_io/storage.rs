@@ -9,6 +9,7 @@ use synod_core::replicated_log::{
     Entries, LogDisposition, LogLoad, LogLoaded, LogRecord, MemoryLog, Restored, SnapshotSource,
 };
 use synod_core::{Decode, Encode, Storage, io::StorageError, machine::Batch};
+use synod_node::wal::{Directory as _, OsDirectory};
 
 type Result<T, E = Box<dyn std::error::Error>> = std::result::Result<T, E>;
 type Table = TableDefinition<'static, u64, &'static [u8]>;
@@ -26,11 +27,10 @@ pub(crate) struct Redb(Arc<(Database, Mutex<MemoryLog>)>);
 impl Redb {
     pub(crate) fn open(directory: &Path) -> Result<Self> {
         // Creates the directory, and syncs its name and those of new parents.
-        synod_node::wal::OsDirectory::new(directory)?;
+        let names = OsDirectory::new(directory)?;
         let database = Database::create(directory.join("log.redb"))?;
         // A power loss must not take the name of a new file.
-        #[cfg(unix)]
-        std::fs::File::open(directory)?.sync_all()?;
+        names.sync_dir()?;
 
         let mut image = MemoryLog::new();
         // A restart drops the snapshot in `TAKEN`.

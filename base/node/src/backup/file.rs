@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use futures::channel::oneshot;
 use synod_core::StateMachineError;
+use synod_store::system::{private_file, remove_file, rename, sync_directory};
 
 use super::error::BackupError;
 use super::format::Decoder;
@@ -34,10 +35,7 @@ pub fn save(source: impl Read, path: impl AsRef<Path>) -> Result<BackupInfo, Bac
     let path = path.as_ref();
     check_absent(path)?;
     let partial = Partial(path.with_added_extension(format!("{:016x}.partial", random())));
-    let mut options = File::options();
-    #[cfg(unix)]
-    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-    let file = options.write(true).create_new(true).open(&partial.0);
+    let file = private_file().write(true).create_new(true).open(&partial.0);
     let file = file.map_err(BackupError::io("create", path))?;
     let info = verify(Tee {
         source,
@@ -45,15 +43,14 @@ pub fn save(source: impl Read, path: impl AsRef<Path>) -> Result<BackupInfo, Bac
         path,
     })?;
     file.sync_all().map_err(BackupError::io("sync", path))?;
+    drop(file);
     // Unlike a rename, a link fails if the name was taken meanwhile. Not all file systems have links.
     if fs::hard_link(&partial.0, path).is_err() {
         check_absent(path)?;
-        fs::rename(&partial.0, path).map_err(BackupError::io("create", path))?;
+        rename(&partial.0, path).map_err(BackupError::io("create", path))?;
     }
     drop(partial);
-    #[cfg(unix)]
-    File::open(path.with_file_name("."))
-        .and_then(|directory| directory.sync_all())
+    sync_directory(&path.with_file_name("."))
         .map_err(BackupError::io("sync the directory of", path))?;
     Ok(info)
 }
@@ -85,7 +82,7 @@ struct Partial(PathBuf);
 
 impl Drop for Partial {
     fn drop(&mut self) {
-        let _renamed_or_never_created = fs::remove_file(&self.0);
+        let _renamed_or_never_created = remove_file(&self.0);
     }
 }
 

@@ -13,7 +13,7 @@ use super::catalog::{Catalog, Span};
 use super::config::WalConfig;
 use super::engine::salt;
 use super::format::{RecordHead, SegmentHeader, write_record};
-use super::log_files::LogDirectory;
+use super::log_files::{LogDirectory, LogFile};
 use super::replay::Replay;
 use super::scan::{Found, Scan};
 use super::segment::{Segment, Tail, read_record};
@@ -25,10 +25,10 @@ const SMALL: u64 = 1 << 20;
 /// A copy of the newest segment, in memory.
 #[derive(Debug)]
 pub(super) struct Continuation {
-    header: SegmentHeader,
-    bytes: BytesMut,
+    pub(super) header: SegmentHeader,
+    pub(super) bytes: BytesMut,
     /// The index of the log after the copy has replaced the segment.
-    catalog: Catalog,
+    pub(super) catalog: Catalog,
 }
 
 impl Continuation {
@@ -71,19 +71,13 @@ impl Continuation {
         }))
     }
 
-    /// Replaces the segment with the copy, and returns it with the index of the log. Returns `None`
-    /// if the disk has no room for the copy. A new segment then overwrites the incomplete file.
-    pub(super) fn install(
-        self,
-        dir: &LogDirectory,
-        config: &WalConfig,
-    ) -> Result<Option<(Tail, Catalog)>, StorageError> {
-        let file = match Tail::write_temporary(dir, &self.bytes) {
-            Err(StorageError::Full { .. }) => return Ok(None),
-            written => written?,
-        };
-        let tail = Tail::publish(dir, config, &self.header, &file, &self.bytes)?;
-        Ok(Some((tail, self.catalog)))
+    /// Writes the copy under the temporary name. Returns `None` if the disk has no room for it. A
+    /// new segment then overwrites the incomplete file.
+    pub(super) fn write(self, dir: &LogDirectory) -> Result<Option<(LogFile, Self)>, StorageError> {
+        match Tail::write_temporary(dir, &self.bytes) {
+            Err(StorageError::Full { .. }) => Ok(None),
+            written => Ok(Some((written?, self))),
+        }
     }
 }
 

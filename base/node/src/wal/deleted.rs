@@ -52,7 +52,7 @@ impl Deleted {
         }
         let files = mem::take(&mut self.open);
         let thread = thread::Builder::new().name("wal-delete".into());
-        // If there is no thread, the files are closed here.
+        // If the thread cannot be started, the files are closed here.
         self.closing = thread.spawn(move || drop(files)).ok();
     }
 }

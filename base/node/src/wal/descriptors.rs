@@ -9,6 +9,7 @@ use std::fs::File;
 use std::io;
 use std::sync::Mutex;
 
+use super::system::{lacks_descriptors, placeholder};
 use crate::sync::lock;
 
 /// The number of reserved descriptors. A busy log, which writes, takes and receives snapshots and
@@ -37,10 +38,10 @@ impl Reserve {
 
     /// Opens a file. If the process has no descriptor left, closes one of the reserve first.
     /// Another thread may take that descriptor; then the next one is closed.
-    pub(super) fn open(&self, open: impl Fn() -> io::Result<File>) -> io::Result<File> {
+    pub(super) fn open<T>(&self, open: impl Fn() -> io::Result<T>) -> io::Result<T> {
         loop {
             match open() {
-                Err(error) if is_exhausted(&error) && lock(&self.spare).pop().is_some() => {}
+                Err(error) if lacks_descriptors(&error) && lock(&self.spare).pop().is_some() => {}
                 opened => return opened,
             }
         }
@@ -55,25 +56,6 @@ impl Reserve {
             spare.push(file);
         }
     }
-}
-
-/// Opens a file that only occupies a descriptor, and does not keep a directory from being unmounted
-/// or removed.
-#[cfg(unix)]
-fn placeholder() -> Option<File> {
-    File::open("/dev/null").ok()
-}
-
-/// Does nothing: other systems have no such limit, or a very high one.
-#[cfg(not(unix))]
-const fn placeholder() -> Option<File> {
-    None
-}
-
-/// Returns whether the process (`EMFILE`) or the system (`ENFILE`) has no descriptor left. These
-/// numbers are the same on every Unix.
-fn is_exhausted(error: &io::Error) -> bool {
-    cfg!(unix) && matches!(error.raw_os_error(), Some(23 | 24))
 }
 
 #[cfg(all(test, unix))]

@@ -63,14 +63,16 @@ pub trait Directory: fmt::Debug + Send + Sync {
         None
     }
 
-    /// Renames a file. An existing file with the new name is replaced.
+    /// Renames a file. An existing file with the new name is replaced. The log closes that file
+    /// first, as Windows requires.
     ///
     /// # Errors
     ///
     /// The error of the operating system.
     fn rename(&self, from: &str, to: &str) -> io::Result<()>;
 
-    /// Removes a file. It can still be read where it is already open.
+    /// Removes a file. It can still be read where it is already open. Its name may stay until it is
+    /// closed, as on Windows.
     ///
     /// # Errors
     ///

@@ -149,6 +149,7 @@ mod shared;
 pub mod sim_files;
 mod snapshot;
 mod space;
+mod system;
 mod threaded;
 mod watermark;
 

@@ -8,9 +8,11 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use synod_core::io::StorageSpace;
+use synod_store::system::{self as files, retry_in_use};
 
 use super::descriptors::Reserve;
 use super::directory::{Directory, DirectoryLock, File};
+use super::system;
 
 /// A directory of the operating system.
 ///
@@ -32,9 +34,9 @@ impl OsDirectory {
     pub fn new(path: impl AsRef<Path>) -> io::Result<Self> {
         let path = path.as_ref();
         let existing = path.ancestors().find(|above| above.is_dir());
-        let existing = fs::canonicalize(existing.unwrap_or_else(|| Path::new(".")))?;
+        let existing = files::resolve(existing.unwrap_or_else(|| Path::new(".")))?;
         fs::create_dir_all(path)?;
-        let directory = fs::canonicalize(path)?;
+        let directory = files::resolve(path)?;
         let reserve = Reserve::shared();
         sync_names(&directory, &existing, &reserve)?;
         Ok(Self { directory, reserve })
@@ -42,7 +44,7 @@ impl OsDirectory {
 
     fn open_file(&self, name: &str, options: &OpenOptions) -> io::Result<fs::File> {
         let path = self.directory.join(name);
-        self.reserve.open(|| options.open(&path))
+        retry_in_use(|| self.reserve.open(|| options.open(&path)))
     }
 
     fn file(&self, file: fs::File) -> Arc<dyn File> {
@@ -53,10 +55,8 @@ impl OsDirectory {
     }
 
     fn options() -> OpenOptions {
-        let mut options = OpenOptions::new();
+        let mut options = files::private_file();
         options.read(true).write(true);
-        #[cfg(unix)]
-        std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
         options
     }
 }
@@ -67,45 +67,26 @@ impl OsDirectory {
 /// This call may have created those below `existing`, so they must be synced. The others are synced
 /// as far as possible. This is also necessary if all exist already, because an earlier process may
 /// have created them and died before the sync.
-#[cfg(unix)]
 fn sync_names(directory: &Path, existing: &Path, reserve: &Reserve) -> io::Result<()> {
-    use std::os::unix::fs::MetadataExt;
-    let device = fs::metadata(directory)?.dev();
     for above in directory.ancestors().skip(1) {
         // A mount point is not an entry of this file system.
-        if fs::metadata(above)?.dev() != device {
+        if system::is_other_volume(above, directory)? {
             break;
         }
         match sync_directory(above, reserve) {
-            // This process did not create the directories above `existing`. Where it may not read
-            // them, it cannot sync them either.
-            Err(error)
-                if error.kind() == io::ErrorKind::PermissionDenied
-                    && !above.starts_with(existing) => {}
+            // This process did not create the directories above `existing`. It may be unable
+            // to sync them.
+            Err(error) if system::is_unsyncable(&error) && !above.starts_with(existing) => {}
             synced => synced?,
         }
     }
     Ok(())
 }
 
-/// Does nothing; see [`sync_directory`].
-#[cfg(not(unix))]
-fn sync_names(_: &Path, _: &Path, _: &Reserve) -> io::Result<()> {
-    Ok(())
-}
-
-#[cfg(unix)]
 fn sync_directory(path: &Path, reserve: &Reserve) -> io::Result<()> {
-    let synced = reserve.open(|| fs::File::open(path))?.sync_all();
+    let synced = reserve.open(|| files::sync_directory(path));
     reserve.fill();
     synced
-}
-
-/// Does nothing: other systems cannot open a directory as a file, and their file systems order the
-/// names.
-#[cfg(not(unix))]
-fn sync_directory(_: &Path, _: &Reserve) -> io::Result<()> {
-    Ok(())
 }
 
 impl Directory for OsDirectory {
@@ -132,22 +113,17 @@ impl Directory for OsDirectory {
         Ok(self.file(file))
     }
 
-    #[cfg(target_os = "linux")]
     fn open_direct(&self, name: &str) -> Option<Arc<dyn File>> {
-        use std::os::unix::fs::OpenOptionsExt;
-        let direct = rustix::fs::OFlags::DIRECT.bits().cast_signed();
-        let path = self.directory.join(name);
         // The log works without this descriptor, so it takes none from the reserve.
-        let file = Self::options().custom_flags(direct).open(path);
-        Some(self.file(file.ok()?))
+        system::open_direct(&self.directory.join(name)).map(|file| self.file(file))
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
-        fs::rename(self.directory.join(from), self.directory.join(to))
+        files::rename(self.directory.join(from), self.directory.join(to))
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
-        fs::remove_file(self.directory.join(name))
+        files::remove_file(self.directory.join(name))
     }
 
     fn sync_dir(&self) -> io::Result<()> {
@@ -167,15 +143,11 @@ impl Directory for OsDirectory {
     fn space(&self) -> io::Result<Option<StorageSpace>> {
         let mut space = StorageSpace::default();
         let entries = fs::read_dir(&self.directory)?;
+        // On Windows, an entry has the length from before its file was opened.
+        let lengths = entries.map(|entry| entry?.path().symlink_metadata().map(|file| file.len()));
         // Another part of the program may remove its own file meanwhile.
-        let lengths = entries.map(|entry| entry?.metadata().map(|file| file.len()));
         space.used_bytes = lengths.flatten().sum();
-        #[cfg(unix)]
-        if let Ok(volume) = rustix::fs::statvfs(&self.directory) {
-            // A file system without a size, such as ramfs, reports no blocks, or blocks of no size.
-            let free = volume.f_bavail.saturating_mul(volume.f_frsize);
-            space.free_bytes = (volume.f_blocks > 0 && volume.f_frsize > 0).then_some(free);
-        }
+        space.free_bytes = system::free_bytes(&self.directory);
         Ok(Some(space))
     }
 }
@@ -284,7 +256,9 @@ impl File for OsFile {
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
         let mut done = 0;
         while done < buffer.len() {
-            match read_some(&self.file, &mut buffer[done..], offset + done as u64) {
+            match retry_in_use(|| {
+                system::read_at(&self.file, &mut buffer[done..], offset + done as u64)
+            }) {
                 Ok(0) => break,
                 Ok(read) => done += read,
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
@@ -297,7 +271,9 @@ impl File for OsFile {
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
         let mut done = 0;
         while done < bytes.len() {
-            match write_some(&self.file, &bytes[done..], offset + done as u64) {
+            match retry_in_use(|| {
+                system::write_at(&self.file, &bytes[done..], offset + done as u64)
+            }) {
                 Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
                 Ok(written) => done += written,
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
@@ -308,38 +284,16 @@ impl File for OsFile {
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        self.file.set_len(len)
+        retry_in_use(|| self.file.set_len(len))
     }
 
     fn sync_data(&self) -> io::Result<()> {
         self.file.sync_data()
     }
 
-    #[cfg(target_os = "linux")]
     fn evict(&self) {
-        // It is only advice, and a read from the cache does no harm.
-        let _ = rustix::fs::fadvise(&self.file, 0, None, rustix::fs::Advice::DontNeed);
+        system::evict(&self.file);
     }
-}
-
-#[cfg(unix)]
-fn read_some(file: &fs::File, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
-    std::os::unix::fs::FileExt::read_at(file, buffer, offset)
-}
-
-#[cfg(windows)]
-fn read_some(file: &fs::File, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
-    std::os::windows::fs::FileExt::seek_read(file, buffer, offset)
-}
-
-#[cfg(unix)]
-fn write_some(file: &fs::File, bytes: &[u8], offset: u64) -> io::Result<usize> {
-    std::os::unix::fs::FileExt::write_at(file, bytes, offset)
-}
-
-#[cfg(windows)]
-fn write_some(file: &fs::File, bytes: &[u8], offset: u64) -> io::Result<usize> {
-    std::os::windows::fs::FileExt::seek_write(file, bytes, offset)
 }
 
 #[cfg(test)]

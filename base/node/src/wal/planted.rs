@@ -36,4 +36,6 @@ pub enum PlantedBug {
     IgnoreGaps,
     /// The first direct write to a segment has zeros in place of the earlier bytes of its block.
     ZeroedPrefix,
+    /// A start replaces a segment while its file is open, which Windows refuses.
+    ReplaceOpenSegment,
 }

@@ -40,7 +40,7 @@ use super::open_segments::OpenSegments;
 use super::replay::{Replay, replay};
 use super::report::{OpenReport, Repair};
 use super::rules::Rules;
-use super::segment::Tail;
+use super::segment::{Predecessor, Tail};
 use super::shared::Shared;
 use super::snapshot::{Owner, SnapshotFile};
 use super::watermark::{Mark, Watermark};
@@ -265,26 +265,17 @@ pub(super) fn recover(
     // The watermark is created before the segment, so that the sync of the segment's name also
     // makes its name durable.
     let mut watermark = Watermark::resume(&dir, owner.group, owner.log, mark)?;
-    let continued = continuation.map_or(Ok(None), |copy| copy.install(&dir, &config))?;
-    let (tail, catalog) = match continued {
-        Some(continued) => continued,
-        None => {
-            let begin = || Tail::begin(&dir, &config, &header, &bytes);
-            let tail = match (begin(), &found.last) {
-                // Zeros or a torn write follow the last whole record.
-                (Err(StorageError::Full { .. }), Some((segment, end))) => {
-                    segment.file.set_len(unproven_end.unwrap_or(*end))?;
-                    begin()?
-                }
-                (begun, _) => begun?,
-            };
-            (tail, found.catalog)
-        }
+    let copy = continuation.map_or(Ok(None), |copy| copy.write(&dir))?;
+    let (written, header, bytes, catalog) = match copy {
+        Some((file, copy)) => (Some(file), copy.header, copy.bytes, copy.catalog),
+        None => (None, header, bytes, found.catalog),
     };
-    if let Some((segment, end)) = &found.last {
-        // This only frees space. If the new segment has replaced this file, it has no effect.
-        segment.file.set_len(*end)?;
-    }
+    let last = found.last.map(|(segment, proven_end)| Predecessor {
+        segment,
+        proven_end,
+        whole_end: unproven_end.unwrap_or(proven_end),
+    });
+    let tail = Tail::succeed(&dir, &config, last, &header, &bytes, written)?;
     watermark.advance(header.kept)?;
     if mark == Mark::Unreadable {
         // Otherwise a loss of power could leave a torn write without a watermark, as damage does.

@@ -31,6 +31,21 @@ pub(super) struct Segment {
     pub(super) begin: u64,
 }
 
+/// The newest segment that a start has found.
+pub(super) struct Predecessor {
+    pub(super) segment: Segment,
+    /// The end of the records that are proven durable, and that of all whole records, in bytes.
+    pub(super) proven_end: u64,
+    pub(super) whole_end: u64,
+}
+
+impl Predecessor {
+    /// Removes the zeros or the torn write that follow the last whole record.
+    fn make_room(&self) -> Result<(), StorageError> {
+        self.segment.file.set_len(self.whole_end)
+    }
+}
+
 impl Segment {
     /// Opens a segment and reads its header. A segment gets its name only after its header is
     /// durable, so a bad header is always damage.
@@ -130,6 +145,46 @@ impl Tail {
         Self::publish(dir, config, header, &file, bytes)
     }
 
+    /// Starts the first segment after a start, which follows or replaces `last`. `written` is the
+    /// temporary file, if it has `bytes` already.
+    pub(super) fn succeed(
+        dir: &LogDirectory,
+        config: &WalConfig,
+        last: Option<Predecessor>,
+        header: &SegmentHeader,
+        bytes: &[u8],
+        written: Option<LogFile>,
+    ) -> Result<Self, StorageError> {
+        let write = || Self::write_temporary(dir, bytes);
+        let file = match (written.map_or_else(write, Ok), &last) {
+            (Err(StorageError::Full { .. }), Some(last)) => last.make_room().and_then(|()| write()),
+            (file, _) => file,
+        }?;
+
+        let _planted = (last.as_ref())
+            .filter(|_| config.planted(PlantedBug::ReplaceOpenSegment))
+            .map(|last| last.segment.file.clone());
+        // This closes a segment that is replaced. Windows cannot replace a file that is open.
+        let last = last.filter(|last| last.segment.header.seq != header.seq);
+        let published = Self::publish(dir, config, header, &file, bytes);
+        drop(file);
+        let Some(last) = last else {
+            // The name may be that of the new file by now, so a full disk permits no cut.
+            return published;
+        };
+        let tail = match published {
+            // The directory may need a further block.
+            Err(StorageError::Full { .. }) => {
+                last.make_room()?;
+                Self::begin(dir, config, header, bytes)?
+            }
+            published => published?,
+        };
+        // This only frees space. The new segment has the unproven records.
+        last.segment.file.set_len(last.proven_end)?;
+        Ok(tail)
+    }
+
     /// Makes `bytes` durable under the temporary name.
     pub(super) fn write_temporary(
         dir: &LogDirectory,
@@ -142,7 +197,7 @@ impl Tail {
     }
 
     /// Gives the temporary file, which has `bytes`, its final name.
-    pub(super) fn publish(
+    fn publish(
         dir: &LogDirectory,
         config: &WalConfig,
         header: &SegmentHeader,

@@ -20,6 +20,7 @@
 //! # Ok::<(), synod_core::io::StorageError>(())
 //! ```
 
+mod handles;
 mod inode;
 mod outcomes;
 mod survival;
@@ -32,9 +33,10 @@ use std::sync::{Mutex, MutexGuard};
 use synod_core::machine::Rng;
 
 use super::directory::{Directory, DirectoryLock, File};
+use inode::InodeId;
 pub use outcomes::Moment;
+use world::World;
 pub use world::{Fault, Operation};
-use world::{InodeId, World};
 
 /// A directory in memory, as one process sees it. Clones are the same directory. After
 /// [`kill`](Self::kill) or [`power_loss`](Self::power_loss), only their result can be used.
@@ -60,6 +62,15 @@ impl SimFiles {
     #[must_use]
     pub fn with_direct_writes(self) -> Self {
         self.lock().has_direct_writes = true;
+        self
+    }
+
+    /// Applies the rules of Windows from now on, as FAT and earlier versions of NTFS have them. A
+    /// rename cannot replace an open file. A removed file keeps its name until it is closed, and
+    /// the name cannot be used meanwhile.
+    #[must_use]
+    pub fn with_windows_rules(self) -> Self {
+        self.lock().has_windows_rules = true;
         self
     }
 
@@ -89,7 +100,8 @@ impl SimFiles {
         }
     }
 
-    /// Returns an independent copy, for example to try several continuations.
+    /// Returns an independent copy, for example to try several continuations. The files that are
+    /// open now stay open in the copy until its process ends.
     #[must_use]
     pub fn fork(&self) -> Self {
         self.with(self.lock().clone())
@@ -191,7 +203,15 @@ impl SimFiles {
         Ok(world)
     }
 
+    /// Records an operation that needs to use `name`.
+    fn attempt_at(&self, kind: &'static str, name: &str) -> io::Result<MutexGuard<'_, World>> {
+        let world = self.attempt(kind, name)?;
+        world.handles.check_usable(name)?;
+        Ok(world)
+    }
+
     fn file(&self, inode: InodeId) -> Arc<dyn File> {
+        self.lock().open(self.life, inode);
         Arc::new(SimFile {
             files: self.clone(),
             inode,
@@ -210,12 +230,12 @@ impl Directory for SimFiles {
     }
 
     fn create(&self, name: &str) -> io::Result<Arc<dyn File>> {
-        let inode = self.attempt("create", name)?.create(name);
+        let inode = self.attempt_at("create", name)?.create(name);
         Ok(self.file(inode))
     }
 
     fn open(&self, name: &str) -> io::Result<Arc<dyn File>> {
-        let inode = self.attempt("open", name)?.find(name)?;
+        let inode = self.attempt_at("open", name)?.find(name)?;
         Ok(self.file(inode))
     }
 
@@ -229,7 +249,7 @@ impl Directory for SimFiles {
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
-        self.attempt("remove", name)?.remove(name)
+        self.attempt_at("remove", name)?.remove_when_allowed(name)
     }
 
     fn sync_dir(&self) -> io::Result<()> {
@@ -269,6 +289,12 @@ impl Drop for SimLock {
 struct SimFile {
     files: SimFiles,
     inode: InodeId,
+}
+
+impl Drop for SimFile {
+    fn drop(&mut self) {
+        self.files.lock().close(self.files.life, self.inode);
+    }
 }
 
 impl File for SimFile {

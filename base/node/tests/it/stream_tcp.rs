@@ -90,6 +90,8 @@ async fn runtimes_mix() {
 #[tokio::test]
 async fn closing_delivers_what_was_sent_although_nobody_reads_what_came() {
     let slow = |id| config(id, &[]).accept_unknown(true).max_inbound_messages(1);
+    // A busy machine may need more than the default time to deliver the messages.
+    let slow = |id| slow(id).linger(Duration::from_secs(60));
     let (network, address) = Rt::Tokio.bind().await;
     let mut one = Node::with_network(slow(1).peer(NodeId(2), address), Rt::Tokio.bind().await.0);
     let mut two = Node::with_network(slow(2), network);

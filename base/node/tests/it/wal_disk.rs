@@ -12,6 +12,7 @@ use synod_core::io::StorageError;
 use synod_core::machine::Batch;
 use synod_core::replicated_log::{Entry, LogLoaded, LogRecord, Stamp};
 use synod_core::{GroupId, LogIndex, Storage};
+use synod_node::wal::sim_files::SimFiles;
 use synod_node::wal::{Directory, OsDirectory, Wal, WalConfig};
 use synod_testkit::storage::{load_entries, put_entries};
 
@@ -126,6 +127,9 @@ fn another_group_and_a_later_version_are_refused() {
     assert_eq!(refused, Err(expected));
 }
 
+#[cfg(windows)]
+synod_testkit::unavailable!("needs the modes of Unix": files_are_for_their_owner_only);
+
 #[cfg(unix)]
 #[test]
 fn files_are_for_their_owner_only() {
@@ -136,6 +140,66 @@ fn files_are_for_their_owner_only() {
         let mode = entry.unwrap().metadata().unwrap().permissions().mode();
         assert_eq!(mode & 0o077, 0);
     }
+}
+
+/// A virus scanner opens a file that has changed, and may share no access meanwhile.
+#[cfg(windows)]
+#[test]
+fn an_operation_waits_for_a_program_that_has_the_file_open() {
+    use std::os::windows::fs::OpenOptionsExt as _;
+
+    let directory = tempfile::tempdir().unwrap();
+    let disk = OsDirectory::new(directory.path()).unwrap();
+    let operations: [&dyn Fn() -> std::io::Result<()>; 5] = [
+        &|| disk.open("scanned").map(drop),
+        &|| disk.create("scanned").map(drop),
+        &|| disk.rename("scanned", "other"),
+        &|| disk.rename("other", "scanned"),
+        &|| disk.remove("scanned"),
+    ];
+    for operation in operations {
+        disk.create("scanned").unwrap();
+        let mut exclusive = fs::File::options();
+        exclusive.read(true).share_mode(0);
+        let scan = exclusive.open(disk.place("scanned")).unwrap();
+        std::thread::spawn(move || {
+            std::thread::sleep(std::time::Duration::from_millis(100));
+            drop(scan);
+        });
+        operation().unwrap();
+    }
+}
+
+#[test]
+fn a_directory_with_spaces_has_a_plain_name_and_a_measured_space() {
+    let parent = tempfile::tempdir().unwrap();
+    let disk = OsDirectory::new(parent.path().join("my data").join("node 1")).unwrap();
+    assert!(!disk.place("one").contains('?'), "{}", disk.place("one"));
+
+    let file = disk.create("one").unwrap();
+    file.write_at(b"hello", 0).unwrap();
+    let space = disk.space().unwrap().unwrap();
+    assert_eq!(space.used_bytes, 5);
+    assert!(space.free_bytes > Some(0));
+}
+
+#[test]
+fn the_simulated_rules_of_windows_protect_an_open_file() {
+    let files = SimFiles::new(1).with_windows_rules();
+    let open = files.create("open").unwrap();
+    files.create("new").unwrap();
+    files.sync_dir().unwrap();
+    assert!(files.rename("new", "open").is_err());
+
+    files.remove("open").unwrap();
+    files.sync_dir().unwrap();
+    assert!(files.open("open").is_err() && files.create("open").is_err());
+    let names = |files: &SimFiles| files.list().unwrap().join(" ");
+    assert_eq!(names(&files), "new open");
+    assert_eq!(names(&files.power_losses(2)[0]), "new open");
+    assert_eq!(names(&files.fork().kill()), "new");
+    drop(open);
+    assert_eq!(names(&files), "new");
 }
 
 /// A real directory behaves like the simulated one.
@@ -152,6 +216,7 @@ fn a_file_holds_what_was_written_until_it_is_removed() {
     assert_eq!(&read, b"elHE\0\0\0\0");
     disk.rename("one", "two").unwrap();
     assert_eq!(disk.list().unwrap(), ["two"]);
+    drop(file);
     disk.remove("two").unwrap();
     assert!(disk.list().unwrap().is_empty());
     let missing = disk.remove("two").unwrap_err();

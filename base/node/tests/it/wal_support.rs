@@ -30,11 +30,12 @@ pub(crate) fn config(plant: Option<PlantedBug>) -> WalConfig {
     builder.build().unwrap()
 }
 
-/// Returns an empty directory, which has direct writes if `seed` is even.
+/// Returns an empty directory, with the direct writes of Linux if `seed` is even, and otherwise
+/// with the rules of Windows.
 pub(crate) fn sim_files(seed: u64) -> SimFiles {
     match seed % 2 {
         0 => SimFiles::new(seed).with_direct_writes(),
-        _ => SimFiles::new(seed),
+        _ => SimFiles::new(seed).with_windows_rules(),
     }
 }
 

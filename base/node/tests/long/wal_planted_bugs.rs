@@ -22,6 +22,8 @@ fn faults_at_each_operation_catch_their_bugs() {
         (PlantedBug::UnsyncedSnapshot, Fault::Crash),
         // This also shows that the tests of crashes reach the direct writes.
         (PlantedBug::ZeroedPrefix, Fault::Crash),
+        // This shows that they run under the rules of Windows.
+        (PlantedBug::ReplaceOpenSegment, Fault::Crash),
     ] {
         let found = (0..BUDGET).find_map(|seed| tell_all(seed, fault, Some(plant)).err());
         println!("{plant:?}: {found:?}");

@@ -8,6 +8,10 @@ use synod_core::machine::Rng;
 
 use super::survival::Survival;
 
+/// The number of a file, which stays the same under another name.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+pub(super) struct InodeId(pub(super) u64);
+
 /// The size of a sector, in bytes. A disk usually writes a sector completely or not at all.
 const SECTOR: usize = 512;
 

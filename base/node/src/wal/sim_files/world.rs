@@ -8,7 +8,8 @@ use std::io;
 
 use synod_core::machine::Rng;
 
-use super::inode::Inode;
+use super::handles::{Handles, denied};
+use super::inode::{Inode, InodeId};
 use super::survival::Survival;
 
 /// A fault of an operation.
@@ -33,9 +34,6 @@ pub struct Operation {
     pub name: String,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub(super) struct InodeId(u64);
-
 #[derive(Clone, Hash, Debug)]
 enum DirOp {
     Link(String, InodeId),
@@ -56,6 +54,8 @@ pub(super) struct World {
     life: u64,
     pub(super) capacity: u64,
     pub(super) has_direct_writes: bool,
+    pub(super) has_windows_rules: bool,
+    pub(super) handles: Handles,
     pub(super) trace: Vec<Operation>,
     pub(super) faults: BTreeMap<u64, Fault>,
     crashed: bool,
@@ -75,6 +75,8 @@ impl World {
             life: 0,
             capacity: u64::MAX,
             has_direct_writes: false,
+            has_windows_rules: false,
+            handles: Handles::default(),
             trace: Vec::new(),
             faults: BTreeMap::new(),
             crashed: false,
@@ -131,6 +133,9 @@ impl World {
         self.crashed = false;
         self.faults.clear();
         self.locks.clear();
+        for name in self.handles.close_all() {
+            self.remove(&name).ok();
+        }
         self.life
     }
 
@@ -166,6 +171,9 @@ impl World {
 
     pub(super) fn rename(&mut self, from: &str, to: &str) -> io::Result<()> {
         let inode = self.find(from)?;
+        if self.blocking_handle(to).is_some() {
+            return Err(denied(to, "is open"));
+        }
         self.names.remove(from);
         self.names.insert(to.to_string(), inode);
         self.pending
@@ -178,6 +186,36 @@ impl World {
         self.names.remove(name);
         self.pending.push(DirOp::Remove(name.to_string()));
         Ok(())
+    }
+
+    /// Removes a name now, or under the rules of Windows when its file is closed.
+    pub(super) fn remove_when_allowed(&mut self, name: &str) -> io::Result<()> {
+        let Some(inode) = self.blocking_handle(name) else {
+            return self.remove(name);
+        };
+        self.handles.removed.insert(inode, name.to_string());
+        Ok(())
+    }
+
+    pub(super) fn open(&mut self, life: u64, inode: InodeId) {
+        if self.is_alive(life) {
+            self.handles.open(inode);
+        }
+    }
+
+    /// Closes a handle of the process `life`. That of a crashed process stays until the next life.
+    pub(super) fn close(&mut self, life: u64, inode: InodeId) {
+        if self.is_alive(life)
+            && let Some(name) = self.handles.close(inode)
+        {
+            self.remove(&name).ok();
+        }
+    }
+
+    /// Returns the file with this name, if Windows would keep the name because the file is open.
+    fn blocking_handle(&self, name: &str) -> Option<InodeId> {
+        let inode = self.find(name).ok()?;
+        (self.has_windows_rules && self.handles.is_open(inode)).then_some(inode)
     }
 
     pub(super) fn sync_dir(&mut self) {
@@ -220,6 +258,7 @@ impl World {
 
     /// Applies a loss of power. `rng` chooses the unsynced data that survive.
     pub(super) fn lose_power(&mut self, rng: &mut Rng) {
+        self.handles = Handles::default();
         let pending = mem::take(&mut self.pending);
         let survival = Survival::draw(rng);
         for op in pending {
@@ -265,6 +304,8 @@ impl World {
             life: self.life,
             capacity: self.capacity,
             has_direct_writes: self.has_direct_writes,
+            has_windows_rules: self.has_windows_rules,
+            handles: self.handles.clone(),
             trace: Vec::new(),
             faults: BTreeMap::new(),
             crashed: self.crashed,
@@ -296,6 +337,7 @@ impl World {
                 stored: names.clone(),
                 pending: Vec::new(),
                 inodes,
+                handles: Handles::default(),
                 ..self.without_past()
             }));
         }
@@ -334,6 +376,7 @@ impl World {
     pub(super) fn fingerprint(&self) -> u64 {
         let mut hasher = DefaultHasher::new();
         (&self.names, &self.stored, &self.pending).hash(&mut hasher);
+        self.handles.removed.hash(&mut hasher);
         let linked = self.pending.iter().filter_map(|op| match op {
             DirOp::Link(_, id) => Some(id),
             DirOp::Rename(..) | DirOp::Remove(_) => None,
