@@ -7,6 +7,7 @@ use std::ops::Deref;
 use std::path::{Path, PathBuf};
 
 use synod_node::wal::sim_files::SimFiles;
+use synod_store::system::{rename, retry_in_use, sync_directory};
 
 /// The file which says that the log is in a storage of the application. It has the id of that
 /// storage from its first write on, and earlier releases leave it empty.
@@ -30,7 +31,7 @@ impl DataDirectory {
 
     pub(crate) fn read(&self, name: &str) -> io::Result<Vec<u8>> {
         match &self.memory {
-            None => fs::read(self.join(name)),
+            None => retry_in_use(|| fs::read(self.join(name))),
             Some(files) if files.files().iter().any(|it| it.0 == name) => Ok(files.contents(name)),
             Some(_) => Err(NotFound.into()),
         }
@@ -85,10 +86,10 @@ pub(crate) fn replace_file(directory: &Path, name: &str, mut content: impl Read)
     let path = directory.join(name);
     let staged = path.with_extension("new");
     let mut replace = || {
-        let mut file = File::create(&staged)?;
+        let mut file = retry_in_use(|| File::create(&staged))?;
         io::copy(&mut content, &mut file)?;
         file.sync_all()?;
-        fs::rename(&staged, &path)?;
+        rename(&staged, &path)?;
         sync_directory(directory)
     };
     replace().map_err(|error: io::Error| {
@@ -97,12 +98,4 @@ pub(crate) fn replace_file(directory: &Path, name: &str, mut content: impl Read)
             format!("cannot write {path:?}: {error}; check the free space and the permissions");
         io::Error::new(error.kind(), why)
     })
-}
-
-/// Makes the names in a directory durable, where the system has a call for that.
-pub(crate) fn sync_directory(directory: &Path) -> io::Result<()> {
-    if cfg!(unix) {
-        File::open(directory)?.sync_all()?;
-    }
-    Ok(())
 }

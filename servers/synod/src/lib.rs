@@ -63,6 +63,7 @@ mod simulation;
 mod status;
 #[cfg(feature = "store")]
 pub mod store;
+mod system;
 pub mod test;
 #[cfg(feature = "tls")]
 mod tls;

@@ -4,8 +4,9 @@ use std::path::Path;
 use std::{fs, io};
 
 use synod_core::NodeId;
+use synod_store::system::{remove_file, rename, retry_in_use, sync_directory};
 
-use crate::files::{replace_file, sync_directory};
+use crate::files::replace_file;
 
 /// The file with the state of the survivor, while its log is replaced.
 pub(crate) const BACKUP: &str = "recover.backup";
@@ -29,7 +30,7 @@ pub(crate) enum Step {
 impl Order {
     pub(crate) fn store(&self, directory: &Path) -> io::Result<()> {
         // A crash at the end of an earlier recovery may have left its backup.
-        match fs::remove_file(directory.join(BACKUP)) {
+        match remove_file(directory.join(BACKUP)) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             Ok(()) | Err(_) => sync_directory(directory)?,
         }
@@ -41,11 +42,23 @@ impl Order {
 impl Step {
     /// Returns the order if this step is next.
     pub(crate) fn order(self, directory: &Path) -> Option<Order> {
-        let text = fs::read_to_string(directory.join(self.file())).ok()?;
+        let text = retry_in_use(|| fs::read_to_string(directory.join(self.file()))).ok()?;
         let mut words = text.split_whitespace();
         let survivor = NodeId(words.next()?.parse().ok()?);
         let emptied = words.map(String::from).collect();
         Some(Order { survivor, emptied })
+    }
+
+    /// Returns the order as [`order`](Self::order) does. Fails if it is unreadable because another
+    /// start has reserved the step, as on Windows.
+    pub(crate) fn order_unless_reserved(self, directory: &Path) -> io::Result<Option<Order>> {
+        let order = self.order(directory);
+        if order.is_some() || !directory.join(self.file()).exists() {
+            return Ok(order);
+        }
+        drop(self.lock(directory)?);
+        // The other start may have ended meanwhile.
+        Ok(self.order(directory))
     }
 
     /// Reserves this step until the file is dropped. Returns `None` if the step is done.
@@ -63,8 +76,8 @@ impl Step {
         sync_directory(directory)?;
         let path = directory.join(self.file());
         match self {
-            Self::Rebuild => fs::rename(path, directory.join(Self::Regrow.file()))?,
-            Self::Regrow => fs::remove_file(path)?,
+            Self::Rebuild => rename(path, directory.join(Self::Regrow.file()))?,
+            Self::Regrow => remove_file(path)?,
         }
         sync_directory(directory)
     }

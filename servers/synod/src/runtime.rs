@@ -2,19 +2,19 @@
 
 use std::hash::{BuildHasher as _, RandomState};
 use std::io;
-use std::net::{SocketAddr, TcpListener, ToSocketAddrs as _};
+use std::net::{SocketAddr, ToSocketAddrs as _};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures::channel::oneshot;
 use futures::future::BoxFuture;
-use socket2::{SockRef, TcpKeepalive};
 use synod_core::{Clock, Instant, NodeId};
 use synod_node::stream::{BoxStream, Incoming, Network};
 use synod_time::timeout;
 
 use crate::error::StartError;
+use crate::system;
 
 /// The runtime of the caller that has started a server or client.
 #[derive(Clone)]
@@ -100,17 +100,8 @@ impl Runtime {
     ) -> Result<(Box<dyn Network>, SocketAddr), StartError> {
         let listening = async {
             let address = address.to_owned();
-            let listener = self
-                .unblock(move || TcpListener::bind(address.trim()))
-                .await?;
+            let listener = self.unblock(move || system::listen(address.trim())).await?;
             let bound = listener.local_addr()?;
-            // Accepted connections inherit the probes, which detect a machine that has failed.
-            let probes = TcpKeepalive::new()
-                .with_time(Duration::from_secs(60))
-                .with_interval(Duration::from_secs(10));
-            SockRef::from(&listener).set_tcp_keepalive(&probes)?;
-            // All clients connect at once after a failover.
-            SockRef::from(&listener).listen(1024)?;
             let network: Box<dyn Network> = match self.executor {
                 #[cfg(feature = "tokio")]
                 Executor::Tokio(_) => Box::new(synod_node::stream::TokioTcp::from_std(listener)?),

@@ -10,6 +10,7 @@ use futures::{FutureExt as _, StreamExt as _};
 
 use super::budget::CONNECTION;
 use crate::runtime::lock;
+use crate::system::file_limit;
 
 /// The most connections, however many files the process may open.
 const MAX_CONNECTIONS: usize = 20_000;
@@ -19,11 +20,8 @@ const MAX_CONNECTIONS: usize = 20_000;
 pub(super) fn limit(memory: usize) -> usize {
     // Idle connections leave half of the memory, or any request would close its connection.
     let most = MAX_CONNECTIONS.min(memory / 2 / CONNECTION);
-    #[cfg(unix)]
-    if let Some(files) = rustix::process::getrlimit(rustix::process::Resource::Nofile).current {
-        return usize::try_from(files / 2).map_or(most, |half| half.clamp(1, most));
-    }
-    most
+    let half = file_limit().and_then(|files| usize::try_from(files / 2).ok());
+    half.map_or(most, |half| half.clamp(1, most))
 }
 
 /// The time since which all requests of a connection are answered.

@@ -16,6 +16,7 @@ use synod_node::backup::{self, BackupError, Restoration, RestoreOptions, Survivo
 use synod_node::wal::Inspection;
 use synod_paxos::log::MultiPaxos;
 use synod_raft::Raft;
+use synod_store::system::{remove_file, sync_directory};
 use synod_zab::Zab;
 
 use super::builder::Settings;
@@ -25,7 +26,7 @@ use super::own_storage;
 use super::protocol::{ProtocolConfig, examine};
 use crate::engine::Engine;
 use crate::error::StartError;
-use crate::files::{DataDirectory, OWN_STORAGE, sync_directory};
+use crate::files::{DataDirectory, OWN_STORAGE};
 use crate::recovery_order::{BACKUP, Step};
 use crate::runtime::lock;
 
@@ -60,7 +61,7 @@ pub(super) fn delete_half_replaced_log(data: &DataDirectory) -> io::Result<()> {
     };
     backup::verify(fs::File::open(data.join(BACKUP))?).map_err(io::Error::other)?;
     for name in log_files(data)? {
-        fs::remove_file(data.join(name))?;
+        remove_file(data.join(name))?;
     }
     sync_directory(data)?;
     fs::remove_dir_all(new_log)
@@ -112,7 +113,7 @@ fn replace_log(
         own_storage::record(data, new_id)?;
     }
     Step::Rebuild.finish(data)?;
-    fs::remove_file(file)?;
+    remove_file(file)?;
     Ok(restored)
 }
 

@@ -1,5 +1,4 @@
 //! The budget of the disk, and failed writes of the small files beside the log.
-#![cfg(target_os = "linux")]
 
 use std::fs;
 
@@ -159,11 +158,13 @@ async fn a_state_that_is_too_large_takes_commands_again_without_the_margin() {
 /// Makes the next write of a file of node 1 fail. Returns the expected text of the error.
 fn fill_disk(site: &Site, name: &str) -> String {
     let file = site.data(1).join(name);
+    #[cfg(unix)]
     std::os::unix::fs::symlink("/dev/full", file.with_extension("new")).unwrap();
     format!("cannot write {file:?}: No space left on device")
 }
 
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux's /dev/full")]
 async fn a_start_that_cannot_store_the_name_can_be_repeated() {
     let site = Site::new(1);
     let file = site.data(1).join("cluster");
@@ -183,6 +184,7 @@ async fn a_start_that_cannot_store_the_name_can_be_repeated() {
 }
 
 #[tokio::test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux's /dev/full")]
 async fn an_address_that_cannot_be_stored_adds_no_member_and_keeps_the_others() {
     let (site, _server) = Site::single().await;
     let admin = site.admin();

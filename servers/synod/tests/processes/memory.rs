@@ -109,11 +109,13 @@ async fn crowd(requests: &[u8]) {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux's limit on memory")]
 fn many_watchers_stay_within_the_memory_for_clients() {
     under_memory_cap(64, || crowd(&watch().repeat(200)));
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux's limit on memory")]
 fn many_slow_senders_stay_within_the_memory_for_clients() {
     let mut part = vec![0; 40 << 10];
     part[..4].copy_from_slice(&(4_u32 << 20).to_le_bytes());
@@ -121,6 +123,7 @@ fn many_slow_senders_stay_within_the_memory_for_clients() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux's limit on memory")]
 fn many_stalled_readers_stay_within_the_memory_for_clients() {
     // The node has 64 MiB for answers, too. These are too short to wait for a budget.
     let requests = query(16_000, ReadLevel::Stale).repeat(200);

@@ -94,8 +94,8 @@ async fn two_pods_that_have_moved_find_each_other_with_outdated_lists() {
     assert_eq!(pods.ready(1).await.client().submit("a".into()).await, Ok(2));
 }
 
-#[cfg(unix)]
 #[tokio::test]
+#[cfg_attr(windows, ignore = "needs a named pipe of Unix")]
 async fn a_pod_links_to_a_new_member_while_the_write_of_its_card_hangs() {
     /// Lets the write end, or the runtime would wait for it after a failure of the test.
     struct Pipe(std::path::PathBuf);

@@ -126,10 +126,10 @@ impl Opened {
 
 /// Returns an operator's order to recover the cluster from this node. This blocks.
 fn read_order(path: &DataDirectory) -> Result<Option<Order>, StartError> {
-    let order = Step::Rebuild.order(path);
+    let failed = |error| StartError::directory(path, error);
+    let order = Step::Rebuild.order_unless_reserved(path).map_err(failed)?;
     if order.is_some() {
-        majority_recovery::delete_half_replaced_log(path)
-            .map_err(|error| StartError::directory(path, error))?;
+        majority_recovery::delete_half_replaced_log(path).map_err(failed)?;
     }
     Ok(order)
 }
