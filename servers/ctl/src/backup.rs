@@ -10,7 +10,7 @@ use crate::args::SaveArgs;
 use crate::connection::Target;
 use crate::output::print_line;
 use crate::text::age;
-use crate::{errors, poll, signals};
+use crate::{errors, poll, system};
 
 /// Saves a backup of the most advanced node that can take one.
 pub(crate) async fn save(
@@ -22,7 +22,7 @@ pub(crate) async fn save(
     } else {
         ReadLevel::Linearizable
     };
-    let ended = signals::ended().map_err(|error| error.to_string())?;
+    let ended = system::ended().map_err(|error| error.to_string())?;
     let saved = tokio::select! {
         saved = target.admin.backup_at(&file, level) => saved,
         () = ended => return Err("no backup was saved: interrupted".into()),

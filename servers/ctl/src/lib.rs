@@ -26,8 +26,8 @@ mod output;
 mod poll;
 mod program;
 mod report;
-mod signals;
 mod status;
+mod system;
 mod text;
 mod top;
 

@@ -11,20 +11,14 @@ use std::pin::pin;
 use std::time::Duration;
 
 use futures::{Stream, StreamExt as _, stream};
-use ratatui::Terminal;
-use ratatui::backend::TermionBackend;
 use ratatui::style::{Color, Style};
-use ratatui::termion::event::Key;
-use ratatui::termion::input::TermRead as _;
-use ratatui::termion::raw::IntoRawMode as _;
-use ratatui::termion::screen::IntoAlternateScreen as _;
-use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, MissedTickBehavior};
 
 use crate::connection::Target;
 use crate::output::print_line;
 use crate::poll::{self, Poll};
+use crate::system::{self, Screen};
 use dashboard::Dashboard;
 
 /// Shows the dashboard until the user quits. Without a terminal, prints it once.
@@ -64,15 +58,12 @@ async fn show(
     mut dashboard: Dashboard,
     mut polls: impl Stream<Item = (Duration, Poll)> + Unpin,
 ) -> io::Result<()> {
-    let mut ended = pin!(crate::signals::ended()?);
-    let mut resized = signal(SignalKind::window_change())?;
-    // Dropping these wrappers restores the terminal, also after an error or a panic.
-    let screen = io::stdout().into_raw_mode()?.into_alternate_screen()?;
-    let mut terminal = Terminal::new(TermionBackend::new(screen))?;
+    let mut ended = pin!(system::ended()?);
+    let mut screen = Screen::enter()?;
     let mut quit = quit_key();
     let is_monochrome = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
     loop {
-        terminal.draw(|frame| {
+        screen.terminal.draw(|frame| {
             let area = frame.area();
             frame.render_widget(&dashboard, area);
             if is_monochrome {
@@ -83,7 +74,7 @@ async fn show(
         })?;
         tokio::select! {
             Some((at, poll)) = polls.next() => dashboard.update(at, poll),
-            _ = resized.recv() => {}
+            () = screen.resized() => {}
             _ = &mut quit => return Ok(()),
             () = &mut ended => return Ok(()),
         }
@@ -94,9 +85,7 @@ async fn show(
 fn quit_key() -> oneshot::Receiver<()> {
     let (pressed, quit) = oneshot::channel();
     std::thread::spawn(move || {
-        let mut keys = io::stdin().keys().map_while(Result::ok);
-        let _or_closed =
-            keys.find(|key| matches!(key, Key::Char('q' | 'Q') | Key::Esc | Key::Ctrl('c' | 'd')));
+        system::wait_for_quit_key();
         let _unless_ended = pressed.send(());
     });
     quit

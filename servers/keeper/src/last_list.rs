@@ -60,10 +60,12 @@ fn write_dynamic(config: &Config, mut list: List) -> io::Result<()> {
     let path = fs::canonicalize(path)?;
     // Several servers may share the directory.
     let staged = path.with_extension(format!("next{}", config.id.0));
-    fs::write(&staged, list::lines(&list) + "\n")?;
-    fs::set_permissions(&staged, path.metadata()?.permissions())?;
-    fs::File::open(&staged)?.sync_all()?;
-    fs::rename(staged, path)
+    let mut file = fs::File::create(&staged)?;
+    io::Write::write_all(&mut file, (list::lines(&list) + "\n").as_bytes())?;
+    file.set_permissions(path.metadata()?.permissions())?;
+    file.sync_all()?;
+    drop(file);
+    synod_store::system::rename(staged, path)
 }
 
 /// Refuses a `zoo.cfg` that describes another ensemble than the recorded one. This blocks.

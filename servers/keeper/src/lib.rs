@@ -40,6 +40,7 @@ mod report;
 mod setup;
 mod shared;
 mod small_file;
+mod system;
 mod test_server;
 mod tls;
 mod words;

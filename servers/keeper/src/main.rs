@@ -1,14 +1,15 @@
 //! The program: one server in the foreground, and the commands for a stopped one.
 
+mod process;
+
 use std::error::Error;
 use std::ffi::OsString;
 use std::io::{self, Write};
 use std::path::PathBuf;
+use std::pin::pin;
 use std::process::ExitCode;
 
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use synod_keeper::{Config, Keeper, migration};
-use tokio::signal::unix::{SignalKind, signal};
 use tracing::{Level, error, info, warn};
 
 const VERSION: &str = concat!("synod-keeper ", env!("CARGO_PKG_VERSION"));
@@ -37,6 +38,7 @@ Options:
   -V, --version    Show the version
 
 SIGTERM and SIGINT hand over the leadership and end the server. SIGHUP is ignored.
+On Windows, Ctrl-C or the close of the console does the same.
 The exit code is 0 after that, 1 after a failure, and 2 for invalid arguments or settings.";
 
 const DEFAULT_DATA_DIR: &str = "keeper-data";
@@ -158,7 +160,9 @@ async fn execute(arguments: &Arguments, config: Config) -> Result<ExitCode, Box<
         }
         Command::Serve => {
             info!("{VERSION} starts {config}");
-            raise_file_limit();
+            if let Err(why) = process::raise_file_limit() {
+                warn!("cannot raise the limit of open files: {why}");
+            }
             return run(config).await.map(|()| ExitCode::SUCCESS);
         }
         Command::Import if arguments.only_checks => migration::rehearse_import(&config, from),
@@ -186,43 +190,22 @@ fn start_logging(level: Level) {
         .init();
 }
 
-/// Allows as many connections as the hard limit does. The JVM does the same, so services that were
-/// written for ZooKeeper often leave the soft limit at 1,024.
-fn raise_file_limit() {
-    let maximum = getrlimit(Resource::Nofile).maximum;
-    if let Err(why) = setrlimit(
-        Resource::Nofile,
-        Rlimit {
-            current: maximum,
-            maximum,
-        },
-    ) {
-        warn!("cannot raise the limit of open files: {why}");
-    }
-}
-
 async fn run(config: Config) -> Result<(), Box<dyn Error>> {
-    let mut terminate = signal(SignalKind::terminate())?;
-    let mut interrupt = signal(SignalKind::interrupt())?;
-    // Tools send this signal to rotate logs or to reload, and by default it would kill the server.
-    let _hangup = signal(SignalKind::hangup())?;
-    let mut signalled = async || {
-        tokio::select! {
-            _ = terminate.recv() => {}
-            _ = interrupt.recv() => {}
-        }
-    };
+    let mut signalled = pin!(process::ended()?);
+    process::ignore_hangups()?;
     let keeper = tokio::select! {
         started = Keeper::start(config) => started?,
-        () = signalled() => return Ok(()),
+        () = &mut signalled => return Ok(()),
     };
     info!("listens for clients at {}", keeper.local_addr());
     tokio::select! {
         ended = keeper.stopped() => return Ok(ended?),
-        () = signalled() => info!("shuts down"),
+        () = signalled => {}
     }
+    let signalled_again = process::ended()?;
+    info!("shuts down");
     tokio::select! {
         ended = keeper.shutdown() => Ok(ended?),
-        () = signalled() => Err("a second signal has interrupted the shutdown".into()),
+        () = signalled_again => Err("a second signal has interrupted the shutdown".into()),
     }
 }

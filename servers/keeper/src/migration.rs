@@ -8,12 +8,8 @@ mod source;
 mod stored;
 
 use std::fs::File;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{Access, access};
-use rustix::io::Errno;
-use rustix::process::geteuid;
 use synod::node::backup::{self, BackupError};
 use synod::{RestoreOptions, StartError};
 
@@ -25,6 +21,7 @@ use self::stored::Stored;
 use crate::config::Config;
 use crate::error::Error;
 use crate::setup::{self, OWN_DIRECTORY};
+use crate::system;
 
 /// Fills the empty directory of a participant from a backup of `synod-ctl`, and returns a report
 /// for the operator. All participants need the same file, list and `name`. A further restore of the
@@ -110,8 +107,7 @@ fn foreign_data(config: &Config) -> Result<Option<PathBuf>, Error> {
 
 /// Refuses a user who cannot write to `dataDir`, or whose files its owner could not use.
 fn refuse_other_user(config: &Config) -> Result<(), Error> {
-    let owner = config.data_dir.metadata().map_or(0, |it| it.uid());
-    if geteuid().is_root() && owner != 0 {
+    if let Some(owner) = system::owner_other_than_root(&config.data_dir) {
         let why = format!(
             "it belongs to the user {owner}, who could not use the files of root; run this \
              command as that user"
@@ -125,11 +121,11 @@ fn refuse_other_user(config: &Config) -> Result<(), Error> {
 fn refuse_unwritable(directory: &Path) -> Result<(), Error> {
     let nearest = directory.ancestors().find(|it| it.exists());
     let nearest = nearest.unwrap_or(directory);
-    match access(nearest, Access::WRITE_OK | Access::EXEC_OK) {
-        Err(error @ (Errno::ACCESS | Errno::ROFS)) if nearest.is_dir() => {
+    match system::write_refusal(nearest) {
+        Some(error) if nearest.is_dir() => {
             let why = format!("this user must be able to write to it: {error}");
             Err(Error::migration(nearest, why))
         }
-        Ok(()) | Err(_) => Ok(()),
+        Some(_) | None => Ok(()),
     }
 }

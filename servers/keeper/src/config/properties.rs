@@ -21,6 +21,16 @@ pub(super) fn parse(file: &str, text: &str) -> Result<Vec<Entry>, ConfigError> {
         if trim(first).is_empty() || first == "\\" || first.starts_with(['#', '!']) {
             continue;
         }
+        let origin = format!("{file}:{number}");
+        if let (key, value) = split(first)
+            && cfg!(windows)
+            && is_unescaped_path(trim(value))
+        {
+            let (key, value) = (key.into(), trim(value).into());
+            entries.push(Entry { origin, key, value });
+            continue;
+        }
+
         let mut line = String::from(first);
         let mut last = first;
         while is_continued(last) {
@@ -28,7 +38,6 @@ pub(super) fn parse(file: &str, text: &str) -> Result<Vec<Entry>, ConfigError> {
             last = lines.next().map_or("", |(next, _)| next);
             line.push_str(last);
         }
-        let origin = format!("{file}:{number}");
         let (key, value) = split(&line);
         let (Some(key), Some(value)) = (unescape(key), unescape(value)) else {
             let rule = r"\u must be followed by four hexadecimal digits; write \\ for a backslash";
@@ -37,6 +46,18 @@ pub(super) fn parse(file: &str, text: &str) -> Result<Vec<Entry>, ConfigError> {
         entries.push(Entry { origin, key, value });
     }
     Ok(entries)
+}
+
+/// Returns whether a value begins like `C:\data`, `.\data` or `\\host\share`, whose backslashes are
+/// not doubled. Java would drop them, and use a directory that the operator has not named.
+fn is_unescaped_path(value: &str) -> bool {
+    let host = value.strip_prefix(r"\\");
+    let Some((first, rest)) = host.unwrap_or(value).split_once('\\') else {
+        return false;
+    };
+    let is_drive = matches!(first.as_bytes(), [letter, b':'] if letter.is_ascii_alphabetic());
+    let is_host = host.is_some() && !first.is_empty();
+    (is_drive || is_host || matches!(first, "." | "..")) && !rest.starts_with('\\')
 }
 
 /// Returns whether the line ends with a backslash that is not itself escaped.

@@ -123,7 +123,7 @@ impl Settings {
         }
         let path = PathBuf::from(&entry.value);
         // Quotes, `~`, variables and comments are part of the name.
-        if entry.value.contains('#') || path.is_relative() && !path.starts_with(".") {
+        if entry.value.contains('#') || !path.has_root() && !path.starts_with(".") {
             let absolute = std::path::absolute(&path).unwrap_or_default();
             self.warn(&entry, &format!("is taken as {absolute:?}"));
         }

@@ -1,4 +1,5 @@
 use std::fs;
+use std::path::MAIN_SEPARATOR;
 
 use synod_testkit::texts::assert_says;
 use tempfile::TempDir;
@@ -22,15 +23,19 @@ impl Site {
     }
 
     fn write(&self, name: &str, text: &str) {
-        let text = text.replace("DIR", self.0.path().to_str().unwrap());
+        let inside = format!("DIR{MAIN_SEPARATOR}");
+        let text = text
+            .replace("DIR/", &inside)
+            .replace("DIR", self.0.path().to_str().unwrap());
         fs::write(self.0.path().join(name), text).unwrap();
     }
 
     fn load(&self, text: &str) -> Result<Config, String> {
         self.write("zoo.cfg", text);
         let loaded = Config::load(self.0.path().join("zoo.cfg"));
-        let prefix = format!("{}/", self.0.path().display());
-        loaded.map_err(|error| error.0.replace(&prefix, ""))
+        let prefix = format!("{}{MAIN_SEPARATOR}", self.0.path().display());
+        let quoted = prefix.replace('\\', r"\\");
+        loaded.map_err(|error| error.0.replace(&prefix, "").replace(&quoted, ""))
     }
 }
 
@@ -58,9 +63,10 @@ fn assert_warnings(config: &Config, parts: &[&str]) {
 #[test]
 fn the_defaults_are_zookeepers() {
     let config = with("").unwrap();
+    let data = std::path::absolute("/data").unwrap();
     assert_eq!(
         config.to_string(),
-        r#"a standalone server on zab, clients at 0.0.0.0:2181, data in "/data""#
+        format!("a standalone server on zab, clients at 0.0.0.0:2181, data in {data:?}")
     );
     assert_eq!(config.min_session_timeout, Duration::from_secs(6));
     assert_eq!(config.max_session_timeout, Duration::from_secs(60));
@@ -89,6 +95,14 @@ fn every_syntax_of_properties_is_read() {
         ("a=b\\", "a", "b"),
         ("a=b\\\\\n", "a", "b\\"),
         (r"a\:\ b=c\:d\te", "a: b", "c:d\te"),
+        (r"a=C:\\new\\zk", "a", r"C:\new\zk"),
+        #[cfg(windows)]
+        (r"a = C:\users\new zk\ ", "a", r"C:\users\new zk\"),
+        (r"a=\\\\host\\zk", "a", r"\\host\zk"),
+        #[cfg(windows)]
+        (r"a=\\host\zk", "a", r"\\host\zk"),
+        #[cfg(windows)]
+        (r"a=.\zk", "a", r".\zk"),
         (r"a=\u00e9\uD83D\uDE00", "a", "é😀"),
     ] {
         let entries = properties::parse("f", text).unwrap();
@@ -156,7 +170,9 @@ fn an_error_names_file_line_value_and_rule() {
             "minSessionTimeout (6s) is at most maxSessionTimeout (5s)",
         ),
         ("dataDir=", "must be a path"),
+        #[cfg(unix)]
         (r"dataDir=C:\tmp", r#""C:\tmp" must be a path; write \\"#),
+        #[cfg(unix)]
         (r"dataDir=C:\users", "four hexadecimal digits"),
         ("standaloneEnabled=false", "needs at least one line"),
         ("server.x=a:1:2", "must have a number"),

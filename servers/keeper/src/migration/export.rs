@@ -84,6 +84,8 @@ pub fn export(config: &Config) -> Result<String, Error> {
             report += &format!("\nthe earlier files of ZooKeeper are in {aside:?}");
         }
     }
+    // Windows cannot replace an empty directory. The rename reports any other obstacle.
+    fs::remove_dir(&data).ok();
     rename_durably(&partial, &data).map_err(Error::at(&data))?;
     fs::create_dir_all(&logs).map_err(Error::at(&logs))?;
     Stored::remove(config)?;

@@ -3,7 +3,6 @@
 use std::fs::{self, File};
 use std::io::{self, BufReader, ErrorKind, Read, Write as _};
 use std::iter;
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
@@ -109,7 +108,7 @@ pub(super) fn directories(config: &Config) -> [PathBuf; 2] {
 /// ZooKeeper locks no file, but it holds its port from its start to its end.
 pub(super) fn refuse_running_server(config: &Config) -> Result<(), Error> {
     let address = config.client_address.to_string();
-    if TcpListener::bind(&address).is_err_and(|error| error.kind() == ErrorKind::AddrInUse) {
+    if crate::system::has_listener(&address) {
         let why = format!("{STILL_LISTENS} at {address}, and it must have stopped");
         return Err(Error::migration(&config.data_dir, why));
     }

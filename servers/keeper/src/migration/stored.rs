@@ -5,13 +5,13 @@
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read as _, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use bytes::{Bytes, BytesMut};
 use flate2::Crc;
 use synod::core::frame::{read_frame, write_frame};
 use synod::core::{Chunks, Decode, Encode as _, GroupId};
+use synod_store::system::{private_file, remove_file, rename, sync_directory};
 use synod_zookeeper::State;
 
 use crate::config::Config;
@@ -61,7 +61,7 @@ impl Stored {
     /// Removes the file, so that an outdated import never counts towards a majority.
     pub(super) fn remove(config: &Config) -> Result<(), Error> {
         let path = config.data_dir.join(NAME);
-        match fs::remove_file(&path) {
+        match remove_file(&path) {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
             outcome => outcome.map_err(Error::at(&path)),
         }
@@ -121,18 +121,19 @@ fn checksum(bytes: &[u8]) -> u32 {
 pub(super) fn write_durably(path: &Path, chunks: Chunks) -> io::Result<()> {
     let partial = path.with_file_name("synod-partial");
     fs::create_dir_all(path.with_file_name(""))?;
-    let mut options = File::options();
-    options.write(true).create(true).truncate(true).mode(0o600);
+    let mut options = private_file();
+    options.write(true).create(true).truncate(true);
     let mut file = options.open(&partial)?;
     for chunk in chunks {
         file.write_all(&chunk.map_err(io::Error::other)?)?;
     }
     file.sync_all()?;
+    drop(file);
     rename_durably(&partial, path)
 }
 
 /// Renames a file or a directory within its directory.
 pub(super) fn rename_durably(from: &Path, to: &Path) -> io::Result<()> {
-    fs::rename(from, to)?;
-    File::open(to.with_file_name("."))?.sync_all()
+    rename(from, to)?;
+    sync_directory(&to.with_file_name("."))
 }

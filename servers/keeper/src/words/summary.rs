@@ -3,7 +3,6 @@
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use rustix::process::{Resource, getrlimit};
 use serde_json::Value;
 use synod::node::NodeReport;
 use synod::{NodeId, Role};
@@ -13,6 +12,7 @@ use tokio::sync::Semaphore;
 
 use super::{VERSION, in_background};
 use crate::shared::Shared;
+use crate::system;
 
 /// The figures of one moment.
 pub(crate) struct Summary {
@@ -71,8 +71,7 @@ impl Summary {
     pub(crate) async fn with_open_files(mut self) -> Self {
         // A monitor must not wait for the digest of a large tree.
         static COUNTS: Semaphore = Semaphore::const_new(1);
-        let count = || Some(std::fs::read_dir("/dev/fd").ok()?.count() as u64);
-        self.open_files = in_background(&COUNTS, count).await.flatten();
+        self.open_files = in_background(&COUNTS, system::open_files).await.flatten();
         self
     }
 
@@ -140,7 +139,7 @@ impl Summary {
             ("failing_tasks", self.failing_tasks + repairs),
             ("uptime", self.uptime.as_millis() as u64),
         ];
-        let max_files = getrlimit(Resource::Nofile).current;
+        let max_files = system::file_limit();
         figures.extend(self.open_files.map(|it| ("open_file_descriptor_count", it)));
         figures.extend(max_files.map(|it| ("max_file_descriptor_count", it)));
         if self.mode != "standalone" {

@@ -37,7 +37,8 @@ fn the_commands_tell_the_state() {
     assert_eq!(http.send("POST", "/commands/restore").status, 501);
     assert!(http.get("/commands/snap").body.contains("backup save"));
     assert_eq!(http.attempt("orst")["error"], "this server lacks orst");
-    assert!(http.command("mntr")["open_file_descriptor_count"].is_u64());
+    let open_files = &http.command("mntr")["open_file_descriptor_count"];
+    assert_eq!(open_files.is_u64(), cfg!(unix));
     assert_eq!(http.command("mntr")["command"], "monitor");
     assert_eq!(http.command("monitor")["znode_count"], 5);
     let statistics = &http.command("srvr")["server_stats"];

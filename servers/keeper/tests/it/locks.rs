@@ -109,6 +109,10 @@ async fn last_zxid(link: &Link) -> Token {
 }
 
 #[tokio::test]
+#[cfg_attr(
+    all(windows, target_env = "gnu"),
+    ignore = "zookeeper-client finds no runtime under MinGW"
+)]
 async fn the_backend_conforms() {
     let link = Link::start().await;
     let checked = conform::backend(backend(&link), TokioClock::new());
@@ -116,6 +120,10 @@ async fn the_backend_conforms() {
 }
 
 #[tokio::test]
+#[cfg_attr(
+    all(windows, target_env = "gnu"),
+    ignore = "zookeeper-client finds no runtime under MinGW"
+)]
 async fn a_token_is_the_zxid_of_its_grant_and_grows_after_a_deletion() {
     let (link, server) = linked_server().await;
     let first = grant(&*server, 1).await;
@@ -130,6 +138,10 @@ async fn a_token_is_the_zxid_of_its_grant_and_grows_after_a_deletion() {
 }
 
 #[tokio::test]
+#[cfg_attr(
+    all(windows, target_env = "gnu"),
+    ignore = "zookeeper-client finds no runtime under MinGW"
+)]
 async fn a_late_write_revives_no_lease_of_a_deleted_node() {
     let (link, server) = linked_server().await;
     let token = grant(&*server, 1).await;
@@ -145,6 +157,10 @@ async fn a_late_write_revives_no_lease_of_a_deleted_node() {
 }
 
 #[tokio::test]
+#[cfg_attr(
+    all(windows, target_env = "gnu"),
+    ignore = "zookeeper-client finds no runtime under MinGW"
+)]
 async fn a_refused_notice_is_reported_and_fails_no_release() {
     let capture = Capture::start();
     let (link, server) = linked_server().await;
@@ -172,6 +188,10 @@ async fn a_refused_notice_is_reported_and_fails_no_release() {
 }
 
 #[tokio::test]
+#[cfg_attr(
+    all(windows, target_env = "gnu"),
+    ignore = "zookeeper-client finds no runtime under MinGW"
+)]
 async fn any_name_is_a_lock_and_is_listed_in_order() {
     let link = Link::start().await;
     let locks = locks(&link);
@@ -190,6 +210,10 @@ async fn any_name_is_a_lock_and_is_listed_in_order() {
 }
 
 #[tokio::test]
+#[cfg_attr(
+    all(windows, target_env = "gnu"),
+    ignore = "zookeeper-client finds no runtime under MinGW"
+)]
 async fn concurrent_clients_never_exceed_a_semaphore() {
     let link = Link::start().await;
     let servers = [(); 3].map(|()| server(backend(&link)));
@@ -201,6 +225,10 @@ async fn concurrent_clients_never_exceed_a_semaphore() {
 }
 
 #[tokio::test]
+#[cfg_attr(
+    all(windows, target_env = "gnu"),
+    ignore = "zookeeper-client finds no runtime under MinGW"
+)]
 async fn a_grant_whose_reply_is_lost_is_unknown_and_is_repeated() {
     let (link, server) = linked_server().await;
     grant(&*server, 1).await;
@@ -217,6 +245,10 @@ async fn a_grant_whose_reply_is_lost_is_unknown_and_is_repeated() {
 }
 
 #[tokio::test]
+#[cfg_attr(
+    all(windows, target_env = "gnu"),
+    ignore = "zookeeper-client finds no runtime under MinGW"
+)]
 async fn leases_and_hand_overs_outlast_connections_and_sessions() {
     let capture = Capture::start();
     let (link, server) = linked_server().await;
@@ -264,6 +296,10 @@ async fn leases_and_hand_overs_outlast_connections_and_sessions() {
 }
 
 #[tokio::test]
+#[cfg_attr(
+    all(windows, target_env = "gnu"),
+    ignore = "zookeeper-client finds no runtime under MinGW"
+)]
 async fn a_full_lock_refuses_new_owners_and_serves_the_others() {
     let (_link, server) = linked_server().await;
     let label = "x".repeat(512);
@@ -283,6 +319,10 @@ async fn a_full_lock_refuses_new_owners_and_serves_the_others() {
 }
 
 #[tokio::test]
+#[cfg_attr(
+    all(windows, target_env = "gnu"),
+    ignore = "zookeeper-client finds no runtime under MinGW"
+)]
 async fn wrong_settings_and_nodes_are_explained() {
     let link = Link::start().await;
     let refuses = async |backend, advice| match server(backend).execute(&acquire(1)).await {
@@ -305,6 +345,10 @@ async fn wrong_settings_and_nodes_are_explained() {
 }
 
 #[tokio::test]
+#[cfg_attr(
+    all(windows, target_env = "gnu"),
+    ignore = "zookeeper-client finds no runtime under MinGW"
+)]
 async fn the_bytes_of_a_node_are_pinned() {
     let link = Link::start().await;
     grant(&*server(backend(&link)), 1).await;

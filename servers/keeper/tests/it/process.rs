@@ -91,9 +91,12 @@ impl Ensemble {
         self.wait(server);
     }
 
-    /// Terminates a server, which must exit with 0.
+    /// Terminates a server, which must exit with 0. On Windows a test can only kill it.
     #[track_caller]
     pub(crate) fn stop(&mut self, server: usize) {
+        if cfg!(windows) {
+            return self.kill(server);
+        }
         self.signal(server, Signal::TERM);
         assert_eq!(self.wait(server).code(), Some(0));
     }

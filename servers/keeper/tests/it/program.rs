@@ -36,7 +36,8 @@ fn arguments_are_explained_and_checked() {
 #[test]
 fn without_a_file_it_is_one_server_on_loopback() {
     let directory = TempDir::new().unwrap();
-    let data = directory.path().canonicalize().unwrap().join("keeper-data");
+    let data = synod_store::system::resolve(directory.path()).unwrap();
+    let data = data.join("keeper-data");
     let summary =
         format!("a standalone server on zab, clients at 127.0.0.1:2181, data in {data:?}\n");
     let checked = Outcome::of(program().arg("--check").current_dir(&directory));
@@ -106,6 +107,7 @@ fn a_failure_ends_with_1_and_its_reason() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs the signals of Unix")]
 fn a_signal_ends_with_0_and_the_data_stays() {
     let mut one = Ensemble::start(1, "");
     let mut client = Client::connect(one.addresses[0]).unwrap();

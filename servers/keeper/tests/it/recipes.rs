@@ -18,6 +18,10 @@ use crate::support::PATIENCE;
 use queue::Contender;
 
 #[tokio::test]
+#[cfg_attr(
+    all(windows, target_env = "gnu"),
+    ignore = "zookeeper-client finds no runtime under MinGW"
+)]
 async fn a_contender_finds_its_node_after_a_lost_reply() {
     let link = Link::start().await;
     let client = connector().connect(&link.address).await.unwrap();
@@ -36,6 +40,10 @@ async fn a_contender_finds_its_node_after_a_lost_reply() {
 
 /// Three clients use the recipe, and three `synod-lock`. Each picks its server at random.
 #[tokio::test]
+#[cfg_attr(
+    all(windows, target_env = "gnu"),
+    ignore = "zookeeper-client finds no runtime under MinGW"
+)]
 async fn locks_have_one_holder_while_the_leader_is_killed() {
     const TURNS: usize = 4;
     let ensemble = Ensemble::start(3, "maxSessionTimeout=60000\n");

@@ -246,6 +246,7 @@ fn both_ends_name_the_cause_if_only_one_has_tls() {
 }
 
 #[test]
+#[cfg_attr(target_os = "macos", ignore = "macOS has no address 127.0.0.2")]
 fn a_reconfig_opens_the_port_for_peers_to_the_host_of_its_joiner() {
     let root = TempDir::new().unwrap();
     let authority = Holder::authority("authority");

@@ -128,7 +128,10 @@ fn a_client_may_send_large_reads_and_then_large_writes_before_it_takes_a_reply()
 }
 
 #[test]
-#[cfg(target_os = "linux")]
+#[cfg_attr(
+    not(target_os = "linux"),
+    ignore = "reads the memory of a process from Linux"
+)]
 fn stalled_readers_share_the_configured_memory_and_return_it() {
     use crate::process::{Ensemble, program};
 

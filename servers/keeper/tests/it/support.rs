@@ -139,7 +139,8 @@ impl Ensemble {
     fn wait_until_released(&self, id: u64) {
         if let Ok(lock) = fs::File::open(self.directory(id).join("synod/lock")) {
             until(|| lock.try_lock().ok());
-            lock.unlock().unwrap();
+            // Wine unlocks the file, and reports an error for it.
+            assert!(lock.unlock().is_ok() || cfg!(windows));
         }
         until_true(|| is_free(self.peer_ports[id as usize]));
     }

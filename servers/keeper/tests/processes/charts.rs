@@ -3,7 +3,6 @@
 
 use std::fs;
 use std::net::SocketAddr;
-use std::process::Command;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
 use std::time::Duration;
@@ -211,9 +210,10 @@ impl StatefulSet {
         fs::write(self.pods.file(pod, "myid"), format!("{}\n", pod + 1)).unwrap();
 
         // An allocation beyond 512 MiB ends the process.
-        let mut limited = Command::new("/bin/sh");
-        limited.args(["-c", "ulimit -d 524288 && exec \"$@\"", "sh"]);
-        limited.env_clear().arg(program().get_program());
+        let mut limited = synod_testkit::process::with_memory_cap(program().get_program(), 512);
+        // Windows has no sockets without this variable.
+        let system = std::env::var_os("SystemRoot").map(|it| ("SystemRoot", it));
+        limited.env_clear().envs(system);
         self.pods.spawn_by(pod, limited);
     }
 

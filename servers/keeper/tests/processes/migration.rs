@@ -1,13 +1,11 @@
 //! Import, export and restore. An export stands in for the files of ZooKeeper.
 
-use std::fs::{self, Permissions};
+use std::fs;
 use std::io::Write as _;
-use std::os::unix::fs::{PermissionsExt as _, chown};
 use std::path::{Path, PathBuf};
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use rustix::process::geteuid;
 use synod::ClientBuilder;
 use synod_testkit::process::Outcome;
 use synod_testkit::texts::assert_fails;
@@ -261,8 +259,17 @@ fn the_rehearsal_names_the_settings_that_the_tree_needs() {
     }
 }
 
+#[cfg(windows)]
+synod_testkit::unavailable!("needs Unix": a_user_whose_files_would_fail_is_refused_in_the_rehearsal);
+
+#[cfg(unix)]
 #[test]
 fn a_user_whose_files_would_fail_is_refused_in_the_rehearsal() {
+    use std::fs::Permissions;
+    use std::os::unix::fs::{PermissionsExt as _, chown};
+
+    use rustix::process::geteuid;
+
     let one = Ensemble::prepare(&["participant"], "");
     let directory = one.file(0, "");
     let set_mode = |mode| fs::set_permissions(&directory, Permissions::from_mode(mode)).unwrap();

@@ -240,6 +240,7 @@ fn a_joiner_that_dies_blocks_no_further_request() {
 }
 
 #[test]
+#[cfg_attr(target_os = "macos", ignore = "macOS has no address 127.0.0.2")]
 fn an_empty_server_on_the_new_host_does_not_count_while_the_old_one_votes() {
     let ensemble = Ensemble::started(&[1, 2], DYNAMIC);
     let mut client = operator(&ensemble, 1);

@@ -94,6 +94,7 @@ fn incomplete_security_is_refused() {
         ("keyStore.location=DIR/k.jks", keytool),
         ("keyStore.location=DIR/k.pem", "its key is encrypted"),
         ("keyStore.location=DIR/myid", "must have a certificate"),
+        #[cfg(unix)]
         ("keyStore.location=/dev/zero", "larger than 1 MiB"),
         ("clientAuth=yes", "need, want or none"),
         ("enabledProtocols=TLSv1.1", "\"TLSv1.2\", \"TLSv1.3\""),

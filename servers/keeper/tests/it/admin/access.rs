@@ -129,6 +129,7 @@ fn a_required_scheme_holds_for_visitors() {
 }
 
 #[test]
+#[cfg_attr(target_os = "macos", ignore = "macOS has no address 127.0.0.2")]
 fn no_data_is_shown_at_an_address_without_the_plain_port() {
     // Only some systems have a second address for loopback.
     if std::net::TcpListener::bind(SocketAddr::from(([127, 0, 0, 2], 0))).is_ok() {
