@@ -22,7 +22,8 @@ pub mod saga;
 #[cfg(feature = "sqlx")]
 mod sql;
 
-#[cfg(all(feature = "test-util", unix))]
+#[cfg(feature = "test-util")]
+#[cfg_attr(not(unix), path = "test_server/unsupported.rs")]
 mod test_server;
 #[cfg(feature = "mysql_async")]
 mod xa;
@@ -30,7 +31,7 @@ mod xa;
 #[cfg(feature = "sqlx")]
 pub use {error::TableError, sql::Transaction};
 
-#[cfg(all(feature = "test-util", unix))]
+#[cfg(feature = "test-util")]
 pub use test_server::TestServer;
 #[cfg(feature = "mysql_async")]
 pub use xa::{MySqlBranch, MySqlXa, StatementError};

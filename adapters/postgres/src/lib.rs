@@ -38,7 +38,8 @@ mod sqlx;
 #[cfg(feature = "tokio-postgres")]
 mod statements;
 mod tables;
-#[cfg(all(feature = "test-util", unix))]
+#[cfg(feature = "test-util")]
+#[cfg_attr(not(unix), path = "test_server/unsupported.rs")]
 mod test_server;
 #[cfg(all(feature = "commit", feature = "tokio-postgres"))]
 pub mod xa;
@@ -56,7 +57,7 @@ pub use sql::{Database, Param, Rows, Transaction};
 #[cfg(feature = "tokio-postgres")]
 pub use statements::Statements;
 pub use tables::{InvalidTable, LockTables};
-#[cfg(all(feature = "test-util", unix))]
+#[cfg(feature = "test-util")]
 pub use test_server::TestServer;
 #[cfg(all(feature = "commit", feature = "tokio-postgres"))]
 pub use xa::PostgresXa;

@@ -244,7 +244,8 @@ impl Builder {
 }
 
 fn process_label() -> String {
-    let host = std::env::var("HOSTNAME").or_else(|_| std::fs::read_to_string("/etc/hostname"));
+    let host = std::env::var("HOSTNAME").or_else(|_| std::env::var("COMPUTERNAME"));
+    let host = host.or_else(|_| std::fs::read_to_string("/etc/hostname"));
     let mut host = host.unwrap_or_default();
     host.retain(|c| c.is_ascii_graphic());
     format!("process {} on {host:.100}", std::process::id())

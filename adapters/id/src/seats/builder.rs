@@ -170,7 +170,8 @@ impl Seats {
 
 /// Names the host, because the process of every container has the id 1.
 fn default_label() -> String {
-    let host = std::env::var("HOSTNAME").or_else(|_| std::fs::read_to_string("/etc/hostname"));
+    let host = std::env::var("HOSTNAME").or_else(|_| std::env::var("COMPUTERNAME"));
+    let host = host.or_else(|_| std::fs::read_to_string("/etc/hostname"));
     let mut host = host.unwrap_or_else(|_| "process".into());
     host.retain(|c| c.is_ascii_graphic());
     format!("{host:.100}:{}", std::process::id())

@@ -5,9 +5,9 @@ use std::sync::Mutex;
 
 use futures::FutureExt as _;
 use futures::future::{ready, try_join_all};
-use rustix::process::{Pid, Signal, kill_process};
 use synod_commit::xa::ResourceManager as _;
 use synod_lock::Mode;
+use synod_testkit::process::{Signal, send_signal};
 use tokio::io::{AsyncWriteExt as _, copy, sink};
 use tokio::net::{TcpListener, TcpStream};
 
@@ -145,7 +145,7 @@ pub(crate) async fn lost_connections_are_replaced_and_slow_ones_are_not(server: 
     let sessions = db.query(sessions, &[]).await.unwrap();
     let signal = |signal| {
         for session in &sessions {
-            kill_process(Pid::from_raw(session.get(0)).unwrap(), signal).unwrap();
+            send_signal(session.get::<_, i32>(0).cast_unsigned(), signal);
         }
     };
     signal(Signal::STOP);

@@ -4,12 +4,12 @@ use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use futures::{FutureExt as _, StreamExt as _};
-use rustix::process::Signal;
 use synod_limit::Quota;
 use synod_limit::distributed::Outage;
 use synod_lock::Locks;
 use synod_redis::driver::Reconnecting;
 use synod_redis::{CommandError, Connection as _, RedisLimits, RedisLocks};
+use synod_testkit::process::Signal;
 use synod_testkit::trials::block_on;
 
 use crate::limits::limiter;

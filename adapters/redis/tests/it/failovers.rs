@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use futures::stream::{BoxStream, StreamExt as _};
-use rustix::process::Signal;
 use synod_limit::Quota;
 use synod_limit::distributed::{Distributed, Outage};
 use synod_lock::protocol::{Operation, Owner, Waiting};
 use synod_lock::{BestEffort, Held, Locks, Mode};
 use synod_redis::RedisLimits;
+use synod_testkit::process::Signal;
 use tokio::net::TcpSocket;
 use tokio::time::timeout;
 

@@ -5,11 +5,11 @@ use std::io::{Read as _, Write as _};
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
-use rustix::process::Signal;
 use synod_lock::protocol::Operation;
 use synod_lock::{BestEffort, Error, Held, HighWater, Locks, ServerError, TokioClock};
 use synod_redis::LockSettings;
 use synod_testkit::capture::Capture;
+use synod_testkit::process::Signal;
 
 use crate::managed::quarantine;
 use crate::process::Redis;

@@ -4,7 +4,6 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::join_all;
-use rustix::process::Signal;
 use synod::limit::{LimitState, LogLimits};
 use synod_core::machine::Rng;
 use synod_core::mem::ManualClock;
@@ -13,6 +12,7 @@ use synod_limit::distributed::{
 };
 use synod_limit::{Basis, Clock, Instant, Operation, Quota, Refused, TokioClock};
 use synod_redis::{CommandError, RedisLimits};
+use synod_testkit::process::Signal;
 
 use crate::process::{Redis, free_ports};
 use crate::support::{Filtered, assert_says, blocks, script, until};

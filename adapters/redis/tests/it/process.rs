@@ -6,8 +6,8 @@ use std::process::Command;
 use std::time::Duration;
 
 use redis::FromRedisValue;
-use rustix::process::{Pid, Signal, kill_process};
 use synod_testkit::process::Process;
+use synod_testkit::process::Signal;
 use synod_testkit::trials::until;
 use tempfile::TempDir;
 
@@ -111,7 +111,7 @@ impl Redis {
     }
 
     pub(crate) fn signal(&self, signal: Signal) {
-        kill_process(Pid::from_child(&self.child.0), signal).unwrap();
+        self.child.signal(signal);
     }
 
     /// Kills the server, and starts it with the data of its last `SAVE`, if any.
