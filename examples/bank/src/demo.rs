@@ -5,13 +5,13 @@ use core::time::Duration;
 use std::io::{Write as _, stdout};
 use std::process::Command;
 
-use rustix::process::Signal;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::Result;
 use crate::bank::{Bank, LEASE};
 use crate::checks::{self, Prepared, TOTAL, Violations};
 use crate::servers::{Savings, Servers};
+use crate::signals::Signal;
 use crate::store::{Cluster, NODES};
 use crate::tellers::{Journal, Teller};
 

@@ -7,6 +7,8 @@ mod bench;
 mod checks;
 mod demo;
 mod servers;
+#[path = "../../signals.rs"]
+mod signals;
 mod store;
 mod teller;
 mod tellers;
@@ -17,7 +19,6 @@ use std::process::ExitCode;
 
 use synod::Server;
 use synod::store::Records;
-use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::LocalSet;
 
 use bank::Bank;
@@ -57,14 +58,10 @@ async fn main() -> ExitCode {
 
 /// Drops the command at a signal, so that its servers end.
 async fn until_signal(arguments: &[&str]) -> Result {
-    let [mut interrupt, mut terminate] = [
-        signal(SignalKind::interrupt())?,
-        signal(SignalKind::terminate())?,
-    ];
+    let stop = signals::stop_requested()?;
     tokio::select! {
         result = run(arguments) => result,
-        _ = interrupt.recv() => Err("interrupted".into()),
-        _ = terminate.recv() => Err("terminated".into()),
+        why = stop => Err(why.into()),
     }
 }
 

@@ -7,9 +7,8 @@ use std::process::{Child, Command, Stdio};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
 
-use rustix::process::{Pid, Signal, kill_process};
-
 use crate::Result;
+use crate::signals::{self, Signal};
 
 /// The reports of all tellers so far. Clones share them.
 #[derive(Clone, Default)]
@@ -106,7 +105,7 @@ impl Teller {
     }
 
     pub(crate) fn signal(&self, signal: Signal) -> Result {
-        Ok(kill_process(Pid::from_child(&self.process), signal)?)
+        Ok(signals::send(self.process.id(), signal)?)
     }
 }
 

@@ -12,7 +12,7 @@ use tempfile::TempDir;
 use tokio::time::sleep;
 
 use crate::Error;
-use crate::serve::stop_signal;
+use crate::signals::stop_requested;
 
 const RESTART_AFTER: Duration = Duration::from_secs(10);
 
@@ -22,11 +22,11 @@ const RESTART_AFTER: Duration = Duration::from_secs(10);
 ///
 /// A process cannot be started.
 pub async fn demo() -> Result<(), Error> {
-    let stop = stop_signal()?;
+    let stop = stop_requested()?;
     let mut cluster = LocalCluster::start(std::env::current_exe()?, 8101)?;
     tokio::select! {
         failure = supervise(&mut cluster) => Ok(failure?),
-        () = stop => Ok(()),
+        _ = stop => Ok(()),
     }
 }
 

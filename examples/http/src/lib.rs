@@ -5,6 +5,8 @@ mod demo;
 mod monitor;
 mod page;
 mod serve;
+#[path = "../../signals.rs"]
+mod signals;
 mod stock;
 
 pub use demo::{LocalCluster, demo};

@@ -1,15 +1,14 @@
 //! One node from its start to its graceful stop.
 
-use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use synod::futures::FutureExt as _;
 use synod::{Addresses, NodeId, Server};
 use tokio::net::TcpListener;
-use tokio::signal::unix::{SignalKind, signal};
 
 use crate::monitor::Monitor;
+use crate::signals::stop_requested;
 use crate::stock::Stock;
 use crate::{Error, api, page};
 
@@ -54,7 +53,7 @@ pub async fn serve(settings: Settings) -> Result<(), Error> {
     tokio::spawn(Arc::clone(&monitor).measure(server.node().clone()));
 
     let routes = api::routes(&server).merge(page::routes(server.node().clone(), monitor, http));
-    let stop = stop_signal()?.shared();
+    let stop = stop_requested()?.map(drop).shared();
     // HTTP ends first, because the requests under way need the node.
     tokio::select! {
         failure = server.stopped() => failure?,
@@ -63,16 +62,4 @@ pub async fn serve(settings: Settings) -> Result<(), Error> {
         () = stop.then(|()| tokio::time::sleep(2 * api::TIMEOUT)) => {}
     }
     Ok(server.shutdown().await?)
-}
-
-/// Returns a future that resolves at the next SIGINT or SIGTERM.
-pub(crate) fn stop_signal() -> io::Result<impl Future<Output = ()>> {
-    let mut interrupt = signal(SignalKind::interrupt())?;
-    let mut terminate = signal(SignalKind::terminate())?;
-    Ok(async move {
-        tokio::select! {
-            _ = interrupt.recv() => {}
-            _ = terminate.recv() => {}
-        }
-    })
 }

@@ -4,7 +4,6 @@ use core::time::Duration;
 use std::io::{Write as _, stdout};
 use std::process::Stdio;
 
-use rustix::process::{Pid, Signal, kill_process};
 use synod_postgres::TestServer;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{Child, Command};
@@ -12,6 +11,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_postgres::{Client, Row};
 
 use crate::Result;
+use crate::signals::{self, Signal};
 use crate::work::{connect, create_tables};
 
 const TTL: Duration = Duration::from_secs(3);
@@ -124,10 +124,8 @@ impl Demo {
             .workers
             .iter_mut()
             .find(|worker| worker.id().map(i64::from) == Some(process));
-        let (worker, pid) = worker
-            .zip(Pid::from_raw(process.try_into()?))
-            .ok_or("the holder is not one of the workers")?;
-        kill_process(pid, signal)?;
+        let worker = worker.ok_or("the holder is not one of the workers")?;
+        signals::send(process.try_into()?, signal)?;
         Ok(worker)
     }
 

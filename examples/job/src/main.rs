@@ -3,6 +3,8 @@
 mod arguments;
 mod demo;
 mod operator;
+#[path = "../../signals.rs"]
+mod signals;
 mod work;
 
 use core::error::Error;
@@ -11,7 +13,6 @@ use std::process::ExitCode;
 
 use synod_lock::{Locks, Strength};
 use synod_postgres::{Connector, PostgresLocks, SqlError};
-use tokio::signal::unix::{SignalKind, signal};
 use tokio_postgres::{Config, NoTls};
 
 use arguments::{Action, Command, Servers, USAGE};
@@ -68,14 +69,10 @@ async fn act<S: Strength>(locks: &Locks<S>, database: &Config, action: Action) -
 
 /// Drops `work` at a signal, so that its guards clean up.
 async fn until_signal<T>(work: impl Future<Output = T>) -> io::Result<Option<T>> {
-    let (mut interrupt, mut terminate) = (
-        signal(SignalKind::interrupt())?,
-        signal(SignalKind::terminate())?,
-    );
+    let stop = signals::stop_requested()?;
     Ok(tokio::select! {
         biased;
-        _ = interrupt.recv() => None,
-        _ = terminate.recv() => None,
+        _ = stop => None,
         output = work => Some(output),
     })
 }

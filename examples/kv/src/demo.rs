@@ -18,6 +18,7 @@ use std::time::Duration;
 
 use crate::args::DemoArgs;
 use crate::seed::fresh_seed;
+use crate::signals::stop_requested;
 use cluster::Cluster;
 use load::{PATIENCE, Shared};
 use report::Figures;
@@ -35,14 +36,12 @@ const TIMEOUT: Duration = Duration::from_secs(55);
 pub(crate) async fn run(args: DemoArgs) -> Result<(), String> {
     // Dropping this future stops all processes, also after a panic.
     let demonstration = tokio::time::timeout(TIMEOUT, demonstrate(&args));
-    let mut terminate = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::terminate())
-        .map_err(|error| format!("cannot listen for signals: {error}"))?;
+    let stop = stop_requested().map_err(|error| format!("cannot listen for signals: {error}"))?;
     tokio::select! {
         done = demonstration => done.unwrap_or_else(|_| {
             Err(format!("not done within {} s: whether anything was lost is unknown", TIMEOUT.as_secs()))
         }),
-        _ = tokio::signal::ctrl_c() => Err("interrupted; all nodes are stopped".into()),
-        _ = terminate.recv() => Err("told to terminate; all nodes are stopped".into()),
+        why = stop => Err(format!("{why}; all nodes are stopped")),
     }
 }
 

@@ -9,7 +9,7 @@
 //! | `store`, `codec` | the application and the encoding of its commands |
 //! | `serve`, `tuning`, `security` | a node, which is a `synod::Server` |
 //! | `client` | the client, on `synod::RawClient` |
-//! | `commands`, `args`, `help`, `output` | the command line; `synod-ctl` has the commands for operators |
+//! | `commands`, `args`, `help`, `output`, `signals` | the command line; `synod-ctl` has the commands for operators |
 //! | `offline` | restores and recovery |
 //! | `demo`, `seed` | the demonstration |
 
@@ -26,6 +26,8 @@ mod planted;
 mod security;
 mod seed;
 mod serve;
+#[path = "../../signals.rs"]
+mod signals;
 mod store;
 mod tuning;
 

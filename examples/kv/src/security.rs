@@ -5,13 +5,20 @@ use std::time::{Duration, SystemTime};
 
 use synod_core::{ClusterId, NodeId};
 use synod_node::tls::{NodeNames, Tls, TlsMaterial};
-use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::output::log_line;
+use crate::signals::{self, Receiver};
 
 /// The remaining validity of the certificate at which the node begins to warn once a day.
 const WARNING: Duration = Duration::from_secs(14 * DAY);
 const DAY: u64 = 24 * 60 * 60;
+
+/// The way to make a node read its files again.
+const RELOAD: &str = if cfg!(unix) {
+    "send SIGHUP"
+} else {
+    "restart the node"
+};
 
 /// The options that begin with `--tls-`.
 #[derive(Clone, Debug, Default)]
@@ -85,7 +92,7 @@ impl TlsArgs {
         let tls = tls.map_err(|error| error.to_string())?;
         tls.check().map_err(|error| error.to_string())?;
         // Installed before the node reports that it runs, or it could miss a SIGHUP.
-        let hangups = signal(SignalKind::hangup());
+        let hangups = signals::hangups();
         let hangups = hangups.map_err(|error| format!("cannot wait for SIGHUP: {error}"))?;
         log_line(&format!("node {node}: uses the {}", tls.certificate()));
         tokio::spawn(maintain(node, self.clone(), tls.clone(), hangups));
@@ -99,7 +106,7 @@ impl TlsArgs {
 }
 
 /// Reloads the files at SIGHUP, and warns before the certificate expires.
-async fn maintain(node: String, args: TlsArgs, tls: Tls, mut hangups: Signal) {
+async fn maintain(node: String, args: TlsArgs, tls: Tls, mut hangups: Receiver) {
     let mut days = tokio::time::interval(Duration::from_secs(DAY));
     loop {
         tokio::select! {
@@ -115,7 +122,7 @@ async fn maintain(node: String, args: TlsArgs, tls: Tls, mut hangups: Signal) {
                 if left < WARNING {
                     let days = left.as_secs() / DAY;
                     log_line(&format!(
-                        "node {node}: {days} days are left for the {}; replace the file and send SIGHUP",
+                        "node {node}: {days} days are left for the {}; replace the file and {RELOAD}",
                         tls.certificate()
                     ));
                 }

@@ -7,11 +7,11 @@ use synod::{Event, NodeId, ServerBuilder, StartError};
 use synod_core::ClusterId;
 use synod_node::stream::{ANY_NODE, InsecurePlaintext};
 use synod_node::wal::WalConfig;
-use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::sleep;
 
 use crate::args::{Node, ServeArgs};
 use crate::output::{log_line, log_times};
+use crate::signals;
 use crate::store::Store;
 
 /// How long new nodes wait for the one with the lowest id, before a majority founds the cluster.
@@ -131,15 +131,13 @@ fn log(id: &str, event: &Event) {
 
 /// Catches the signals that stop a node from now on, and returns a future with the reason to stop.
 fn stop_requested(with_stdin: bool) -> Result<impl Future<Output = &'static str>, String> {
-    let catch = |kind| signal(kind).map_err(|error| format!("cannot wait for signals: {error}"));
-    let mut interrupt = catch(SignalKind::interrupt())?;
-    let mut terminate = catch(SignalKind::terminate())?;
+    let failed = |error| format!("cannot wait for signals: {error}");
+    let signalled = signals::stop_requested().map_err(failed)?;
     // The handler stays installed, so SIGHUP does not end a node that has no certificates to reload.
-    drop(catch(SignalKind::hangup())?);
+    _ = signals::hangups().map_err(failed)?;
     Ok(async move {
         tokio::select! {
-            _ = interrupt.recv() => "interrupted",
-            _ = terminate.recv() => "told to terminate",
+            why = signalled => why,
             () = end_of_stdin(), if with_stdin => "its standard input has ended",
         }
     })

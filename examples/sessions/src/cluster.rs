@@ -19,7 +19,6 @@ use std::time::{Duration, Instant};
 use axum::BoxError;
 use synod_gossip::{Change, Gossip, Member};
 use synod_replicate::{Members, Server, Status};
-use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 
 /// The task that keeps the replica of this node in step with gossip.
@@ -49,7 +48,7 @@ impl Cluster<'_> {
     pub(crate) async fn follow(self, publish: watch::Sender<View>) -> Result<(), BoxError> {
         let mut changes = self.gossip.changes();
         let mut ticks = tokio::time::interval(Duration::from_millis(200));
-        let mut retire = signal(SignalKind::user_defined1())?;
+        let mut retire = crate::signals::user_signals()?;
         let mut view = View::default();
         loop {
             tokio::select! {

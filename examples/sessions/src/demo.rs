@@ -9,11 +9,11 @@ use std::time::{Duration, Instant};
 
 use axum::BoxError;
 use axum::http::Request;
-use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 use tokio::time::sleep;
 
 use crate::http;
+use crate::signals::{self, Signal};
 use users::Traffic;
 
 /// The pause is long enough for gossip to notice it, and ends within the grace period.
@@ -52,10 +52,10 @@ pub(crate) async fn run(stay: bool) -> Result<(), BoxError> {
     nodes.settle().await?;
 
     println!("pause web-2 for {PAUSE:?}; it keeps its keys, and catches up");
-    let paused = Pid::from_child(&nodes.running[0].process);
-    kill_process(paused, Signal::STOP)?;
+    let paused = nodes.running[0].process.id();
+    signals::send(paused, Signal::STOP)?;
     sleep(PAUSE).await;
-    kill_process(paused, Signal::CONT)?;
+    signals::send(paused, Signal::CONT)?;
     nodes.settle().await?;
 
     println!("hang the disk of web-5, and add web-6 on a slow link");
@@ -71,7 +71,7 @@ pub(crate) async fn run(stay: bool) -> Result<(), BoxError> {
         nodes.settle().await?;
         let old = nodes.running.remove(0);
         traffic.balance(nodes.addresses());
-        kill_process(Pid::from_child(&old.process), Signal::USR1)?;
+        signals::send(old.process.id(), Signal::USR1)?;
         // A node runs until the next one retires, so that its open requests end.
         retired.replace(old);
         nodes.settle().await?;

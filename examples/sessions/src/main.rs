@@ -8,12 +8,13 @@ mod http;
 mod node;
 mod page;
 mod sessions;
+#[path = "../../signals.rs"]
+mod signals;
 mod web;
 
 use std::process::ExitCode;
 
 use clap::Parser;
-use tokio::signal::unix::{SignalKind, signal};
 
 /// Web sessions that survive the loss of a node.
 #[derive(Parser)]
@@ -38,11 +39,8 @@ async fn main() -> ExitCode {
 }
 
 async fn run(command: Command) -> Result<(), axum::BoxError> {
-    let mut interrupt = signal(SignalKind::interrupt())?;
-    let mut terminate = signal(SignalKind::terminate())?;
-    let stop = async {
-        tokio::select! { _ = interrupt.recv() => {}, _ = terminate.recv() => {} }
-    };
+    let signalled = signals::stop_requested()?;
+    let stop = async { _ = signalled.await };
     match command {
         Command::Node(settings) => node::run(settings, stop).await,
         Command::Demo { stay } => tokio::select! {

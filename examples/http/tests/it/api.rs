@@ -3,9 +3,9 @@
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 
-use rustix::process::{Pid, Signal, WaitOptions, waitpid};
 use serde_json::json;
 use synod_http::LocalCluster;
+use synod_testkit::process::Signal;
 use synod_testkit::wait::until;
 
 use crate::cluster::{
@@ -54,8 +54,6 @@ pub(crate) fn a_cut_off_leader_is_healthy_and_not_ready() {
     // Paused processes keep their connections open, as in a partition.
     for id in followers {
         signal(&mut cluster, id, Signal::STOP);
-        let pid = Pid::from_child(cluster.process(id));
-        waitpid(Some(pid), WaitOptions::UNTRACED).unwrap();
     }
     assert_eq!(get(node, "/ready").0, 503);
     assert_eq!(get(node, "/health").0, 200);

@@ -3,18 +3,11 @@
 
 use std::ffi::{OsStr, OsString};
 use std::io::{BufRead as _, BufReader, Write as _};
-use std::os::fd::OwnedFd;
-use std::os::unix::net::UnixStream;
-use std::os::unix::process::CommandExt as _;
 use std::process::{Child, Command};
 
-use rustix::process::{Pid, Signal, geteuid, kill_process_group};
 use serde_json::{Value, json};
-use synod_testkit::wait::{PATIENCE, retry};
+use synod_testkit::wait::retry;
 use tempfile::TempDir;
-
-const FLAGS: &str = "--headless --remote-debugging-pipe --disable-gpu --disable-quic --disable-dev-shm-usage --no-first-run \
-                     --disable-background-networking --disable-component-update --disable-sync --no-proxy-server --log-level=3";
 
 /// Returns the program that `SYNOD_BROWSER` names, or one that is installed.
 ///
@@ -22,6 +15,9 @@ const FLAGS: &str = "--headless --remote-debugging-pipe --disable-gpu --disable-
 ///
 /// There is none.
 pub(crate) fn find() -> Result<OsString, &'static str> {
+    if cfg!(windows) {
+        return Err("the pipe to a browser needs Unix");
+    }
     let runs = |name: &OsString| {
         let output = Command::new(name).arg("--version").output();
         output.is_ok_and(|output| output.status.success())
@@ -36,7 +32,7 @@ pub(crate) fn find() -> Result<OsString, &'static str> {
 #[derive(Debug)]
 pub(crate) struct Browser {
     process: Child,
-    pipe: BufReader<UnixStream>,
+    pipe: BufReader<system::Pipe>,
     session: Option<Value>,
     calls: u64,
     _profile: TempDir,
@@ -46,22 +42,7 @@ impl Browser {
     /// Starts the browser. It can reach only `127.0.0.1`.
     pub(crate) fn start(program: &OsStr) -> Self {
         let profile = TempDir::new().unwrap();
-        let (ours, theirs) = UnixStream::pair().unwrap();
-        ours.set_read_timeout(Some(PATIENCE)).unwrap();
-        // Chromium reads from descriptor 3 and writes to 4, which `Command` cannot set.
-        let process = Command::new("sh")
-            .args(["-c", r#"exec "$0" "$@" 3<&0 4>&0 </dev/null"#])
-            .arg(program)
-            .args(FLAGS.split(' '))
-            .arg("--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1")
-            .args(geteuid().is_root().then_some("--no-sandbox"))
-            .arg(format!("--user-data-dir={}", profile.path().display()))
-            .arg("about:blank")
-            .env("TMPDIR", profile.path())
-            .stdin(OwnedFd::from(theirs))
-            .process_group(0)
-            .spawn()
-            .unwrap();
+        let (process, ours) = system::spawn(program, profile.path());
         let mut browser = Self {
             process,
             pipe: BufReader::new(ours),
@@ -155,7 +136,60 @@ impl Browser {
 
 impl Drop for Browser {
     fn drop(&mut self) {
-        kill_process_group(Pid::from_child(&self.process), Signal::KILL).ok();
+        system::kill(&self.process);
         self.process.wait().ok();
     }
+}
+
+#[cfg(unix)]
+mod system {
+    use std::ffi::OsStr;
+    use std::os::fd::OwnedFd;
+    pub(super) use std::os::unix::net::UnixStream as Pipe;
+    use std::os::unix::process::CommandExt as _;
+    use std::path::Path;
+    use std::process::{Child, Command};
+
+    use rustix::process::{Pid, Signal, geteuid, kill_process_group};
+    use synod_testkit::wait::PATIENCE;
+
+    const FLAGS: &str = "--headless --remote-debugging-pipe --disable-gpu --disable-quic --disable-dev-shm-usage --no-first-run \
+                     --disable-background-networking --disable-component-update --disable-sync --no-proxy-server --log-level=3";
+
+    pub(super) fn spawn(program: &OsStr, profile: &Path) -> (Child, Pipe) {
+        let (ours, theirs) = Pipe::pair().unwrap();
+        ours.set_read_timeout(Some(PATIENCE)).unwrap();
+        // Chromium reads from descriptor 3 and writes to 4, which `Command` cannot set.
+        let process = Command::new("sh")
+            .args(["-c", r#"exec "$0" "$@" 3<&0 4>&0 </dev/null"#])
+            .arg(program)
+            .args(FLAGS.split(' '))
+            .arg("--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1")
+            .args(geteuid().is_root().then_some("--no-sandbox"))
+            .arg(format!("--user-data-dir={}", profile.display()))
+            .arg("about:blank")
+            .env("TMPDIR", profile)
+            .stdin(OwnedFd::from(theirs))
+            .process_group(0)
+            .spawn();
+        (process.unwrap(), ours)
+    }
+
+    pub(super) fn kill(process: &Child) {
+        kill_process_group(Pid::from_child(process), Signal::KILL).ok();
+    }
+}
+
+#[cfg(windows)]
+mod system {
+    use std::ffi::OsStr;
+    pub(super) use std::fs::File as Pipe;
+    use std::path::Path;
+    use std::process::Child;
+
+    pub(super) fn spawn(_: &OsStr, _: &Path) -> (Child, Pipe) {
+        unreachable!("`find` returns no browser");
+    }
+
+    pub(super) const fn kill(_: &Child) {}
 }

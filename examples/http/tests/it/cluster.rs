@@ -2,10 +2,10 @@
 
 use std::net::{SocketAddr, TcpStream};
 
-use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use synod_http::LocalCluster;
 use synod_testkit::net::{self, Response};
+use synod_testkit::process::{Signal, send_signal};
 use synod_testkit::wait::until;
 
 /// Starts three nodes and waits until all are ready.
@@ -33,7 +33,14 @@ pub(crate) fn leader_first(cluster: &LocalCluster) -> [usize; 3] {
 }
 
 pub(crate) fn signal(cluster: &mut LocalCluster, id: usize, signal: Signal) {
-    kill_process(Pid::from_child(cluster.process(id)), signal).unwrap();
+    let process = cluster.process(id);
+    send_signal(process.id(), signal);
+    // The process may still answer until it has stopped.
+    #[cfg(unix)]
+    if signal == Signal::STOP {
+        use rustix::process::{Pid, WaitOptions, waitpid};
+        waitpid(Some(Pid::from_child(process)), WaitOptions::UNTRACED).unwrap();
+    }
 }
 
 pub(crate) fn kill(cluster: &mut LocalCluster, id: usize) {

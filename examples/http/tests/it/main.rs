@@ -14,9 +14,11 @@ use synod_testkit::trials;
 fn main() -> ExitCode {
     let mut trials = synod_testkit::trials![trials::plain;
         api::changes_are_visible_on_every_node_and_bad_ones_have_no_effect,
+    ];
+    trials.extend(synod_testkit::trials![trials::on_unix;
         api::a_cut_off_leader_is_healthy_and_not_ready,
         api::a_stop_completes_the_request_under_way,
-    ];
+    ]);
     trials.push(trials::needing(
         "the_page_shows_any_name_and_a_failover",
         browser::find,

@@ -1,6 +1,5 @@
 //! The arguments of `put` and `get`.
 
-use std::os::unix::ffi::OsStringExt as _;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -41,7 +40,7 @@ fn client(mut parser: lexopt::Parser, command: &str) -> Result<Option<ClientArgs
             Long("max-staleness-ms") if command == "get" => {
                 max_staleness = Some(millis(&mut parser, "--max-staleness-ms")?);
             }
-            Value(word) => words.push(word.into_vec().into()),
+            Value(word) => words.push(word.into_encoded_bytes().into()),
             other => return Err(unexpected(other)),
         }
     }

@@ -149,7 +149,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Kills a node with SIGKILL.
+    /// Kills a node, with SIGKILL or on Windows with `TerminateProcess`.
     pub(crate) fn kill(&mut self, node: NodeId) {
         self.children.kill(node);
     }

@@ -52,6 +52,7 @@ fn under_way() -> (Process, PathBuf) {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux's list of processes")]
 fn a_signal_ends_it_and_its_nodes() {
     for signal in [Signal::TERM, Signal::INT] {
         let (mut process, place) = under_way();
@@ -65,6 +66,7 @@ fn a_signal_ends_it_and_its_nodes() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux's list of processes")]
 fn its_nodes_do_not_outlive_its_sudden_death() {
     let (process, place) = under_way();
     drop(process);

@@ -8,3 +8,8 @@ mod monitoring;
 mod rights;
 mod service;
 mod support;
+#[cfg(target_os = "linux")]
+mod terminal;
+
+#[cfg(not(target_os = "linux"))]
+synod_testkit::unavailable!("needs Linux": top_restores_the_terminal_after_a_key_and_after_a_signal);

@@ -27,6 +27,7 @@ fn a_mistaken_change_is_explained_and_keeps_the_voters() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs the signals of Unix")]
 fn a_leader_hands_over_on_sigterm() {
     // The remaining one of two voters could not win an election, so a later term proves the
     // hand-over.

@@ -117,6 +117,7 @@ fn the_directory_of_another_node_is_refused() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs the signals of Unix")]
 fn a_node_listens_elsewhere_logs_times_and_outlives_sighup() {
     let cluster = Cluster::new(1);
     // The node cannot bind the address in its list.
@@ -139,6 +140,7 @@ fn a_node_listens_elsewhere_logs_times_and_outlives_sighup() {
 }
 
 #[test]
+#[cfg_attr(windows, ignore = "needs the signals of Unix")]
 fn a_node_that_waits_in_its_start_can_be_stopped() {
     let cluster = Cluster::new(3);
     let mut node = cluster.start(2);

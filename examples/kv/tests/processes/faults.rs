@@ -9,6 +9,7 @@ use std::time::Duration;
 use synod_core::NodeId;
 use synod_core::machine::mix;
 use synod_kv::Shared;
+use synod_testkit::process::was_killed;
 
 use crate::cluster::Cluster;
 use crate::network;
@@ -266,13 +267,11 @@ impl Faults {
         cluster: &Cluster,
         shared: &Shared,
     ) -> Result<(), String> {
-        use std::os::unix::process::ExitStatusExt as _;
-        const KILLED: i32 = 9;
         let said = cluster.layout.said(node);
         let last = said.lines().next_back().unwrap_or_default();
         let says = |what| status.code() == Some(1) && last.contains(what);
         let (kind, fits) = match self.expected.remove(&node) {
-            Some(Expected::Killed) => (Kind::KillAtSync, status.signal() == Some(KILLED)),
+            Some(Expected::Killed) => (Kind::KillAtSync, was_killed(status)),
             Some(Expected::Says(FULL)) => (Kind::FillDisk, says(FULL)),
             Some(Expected::Says(what)) => (Kind::FailSync, says(what)),
             Some(Expected::SaysAlone(what)) => {

@@ -4,7 +4,6 @@
 use std::fs::{File, OpenOptions};
 use std::io::{ErrorKind, Read as _, Write as _};
 use std::net::TcpStream;
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 use std::process::Command;
 
@@ -54,10 +53,13 @@ pub(crate) fn idle_clients(settings: Settings) -> Result<Completion, Failed> {
 /// Replaces the log of a node by a named pipe that is full.
 fn stalled_log(path: &Path) -> File {
     Outcome::of(Command::new("mkfifo").arg(path)).says(0, "");
-    let nonblocking = rustix::fs::OFlags::NONBLOCK.bits();
     let mut options = OpenOptions::new();
     options.read(true).write(true);
-    options.custom_flags(i32::try_from(nonblocking).unwrap());
+    #[cfg(unix)]
+    {
+        use std::os::unix::fs::OpenOptionsExt as _;
+        options.custom_flags(rustix::fs::OFlags::NONBLOCK.bits().cast_signed());
+    }
     let mut pipe = options.open(path).unwrap();
     // Fills the pipe by pages, then by bytes, because the last page may not fit.
     for piece in [&[b'\n'; 4096][..], b"\n"] {

@@ -36,6 +36,8 @@ mod pods;
 mod proxy;
 mod replace;
 mod schedule;
+#[path = "../../../signals.rs"]
+mod signals;
 mod slow;
 mod snapshots;
 mod storages;
@@ -51,7 +53,7 @@ use std::sync::atomic::Ordering;
 
 use libtest_mimic::{Arguments, Completion, Failed, Trial};
 use synod_core::machine::mix;
-use synod_testkit::trials::ignored;
+use synod_testkit::trials::{ignored, needing};
 
 use plan::Kind;
 use planted_bugs::{PLANTED_BUGS, PlantedBug};
@@ -341,6 +343,10 @@ fn trials(settings: Settings) -> Vec<Trial> {
         .chain(storages::trials(settings))
         .chain(planted_bugs)
         .chain(tls::trials(raft))
+        .map(|trial| match cfg!(target_os = "linux") {
+            true => trial,
+            false => needing(trial.name(), || Err("needs Linux"), |()| {}),
+        })
         .map(|trial| {
             ignored(
                 "runs a cluster under faults; these trials take 4 minutes",
@@ -352,13 +358,6 @@ fn trials(settings: Settings) -> Vec<Trial> {
 
 /// Ctrl-C and SIGTERM end a trial as a failure does.
 fn until_interrupted() {
-    trial::runtime().block_on(async {
-        let kind = tokio::signal::unix::SignalKind::terminate();
-        let mut terminate = tokio::signal::unix::signal(kind).unwrap();
-        tokio::select! {
-            _ = tokio::signal::ctrl_c() => {}
-            _ = terminate.recv() => {}
-        }
-    });
+    trial::runtime().block_on(async { signals::stop_requested().unwrap().await });
     INTERRUPTED.store(true, Ordering::Relaxed);
 }

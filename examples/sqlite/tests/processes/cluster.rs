@@ -1,15 +1,13 @@
 //! Three processes with a limit on their memory.
 
 use std::fs;
-use std::os::unix::process::ExitStatusExt as _;
 use std::path::PathBuf;
-use std::process::Command;
 
 use std::time::Duration;
 
 use synod::ClientBuilder;
 use synod_testkit::net::free_address;
-use synod_testkit::process::{Process, log_file};
+use synod_testkit::process::{Process, log_file, was_killed, with_memory_cap};
 use synod_testkit::trials::until;
 use tempfile::TempDir;
 
@@ -90,7 +88,7 @@ impl Cluster {
             process.0.try_wait().unwrap().is_some()
         })
         .await;
-        assert_eq!(process.0.wait().unwrap().signal(), Some(9), "{cue}");
+        assert!(was_killed(process.0.wait().unwrap()), "{cue}");
         self.kills += 1;
     }
 
@@ -139,10 +137,7 @@ impl Cluster {
             [] => PROGRAM.into(),
             _ => std::env::current_exe().unwrap(),
         };
-        let limit = format!("ulimit -d {} && exec \"$@\"", MEMORY_BYTES >> 10);
-        let child = Command::new("sh")
-            .args(["-c", &limit, "sh"])
-            .arg(program)
+        let child = with_memory_cap(program, MEMORY_BYTES >> 20)
             .args(["serve", NAMES[node], &self.peers, &self.clients[node]])
             .args(options)
             // Each thread has a stack, and by default their number depends on the machine.

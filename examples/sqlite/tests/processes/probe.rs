@@ -4,11 +4,11 @@ use std::io::{self, Read, Write};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use rustix::process::{Signal, getpid, kill_process};
 use synod::core::replicated_log::LogLimits;
 use synod::durable::{Durable, Export, Result, View};
 use synod::{Api, Context, Server, bytes::Bytes};
 use synod_sqlite::{Command, Database};
+use synod_testkit::process::{Signal, send_signal};
 
 use crate::cluster::MEMORY_BYTES;
 
@@ -155,7 +155,7 @@ impl<T> Fatal<T> {
     fn count(&mut self, bytes: usize) {
         self.left = self.left.map(|left| left.saturating_sub(bytes));
         if self.left == Some(0) {
-            kill_process(getpid(), Signal::KILL).unwrap();
+            send_signal(std::process::id(), Signal::KILL);
         }
     }
 }
