@@ -25,7 +25,8 @@ stage_tests() {
     python3 hashring/tests/placements.py
 }
 
-# Runs tests. Also fails if one is ignored that could have run, unless the file `$deferred` lists it.
+# Runs tests. Also fails if one is ignored that could have run, unless the file `$deferred` lists it. The function
+# `$impossible` names those that cannot run.
 checked() {
     local log=$work/tests.$BASHPID.log
     "$@" 2>&1 | tee "$log" || {
@@ -33,7 +34,7 @@ checked() {
         sed -n '/^failures:/,/^test result:/p' "$log" | tail -n 100 >>"$work/failures"
         return 1
     }
-    python3 .ci/results.py "$log" <(impossible_tests) ${deferred:+"$deferred"}
+    python3 .ci/results.py "$log" <("${impossible:-impossible_tests}") ${deferred:+"$deferred"}
 }
 
 # The tests that `cargo test` ignores: databases, ZooKeeper's clients, faults of real processes, and a cluster that goes
@@ -63,8 +64,16 @@ stage_demo() {
     apt procps pgrep
     # With an example, so that it is built with the features of the tests: nothing is left to build.
     cargo build --workspace --bins --example outage
-    timeout 60 "$CARGO_TARGET_DIR/debug/synod-kv" demo --report "$work/report.json" \
-        </dev/null | tee "$work/demo.log"
+    demonstrate "$CARGO_TARGET_DIR/debug/synod-kv"
+    if pgrep -f "$CARGO_TARGET_DIR/debug/synod-kv" >/dev/null; then
+        say 'the demonstration has left a process behind'
+        return 1
+    fi
+}
+
+# Runs the demonstration of the `synod-kv` that the arguments start, and checks its result.
+demonstrate() {
+    timeout 60 "$@" demo --report "$work/report.json" </dev/null | tee "$work/demo.log"
     local last
     last=$(tail -n 1 "$work/demo.log")
     grep -Eq '^acknowledged=[1-9][0-9]* lost=0 duplicated=0 linearizable=yes failover_ms=[0-9]' \
@@ -73,10 +82,6 @@ stage_demo() {
         return 1
     }
     python3 .ci/report.py "$work/report.json"
-    if pgrep -f "$CARGO_TARGET_DIR/debug/synod-kv" >/dev/null; then
-        say 'the demonstration has left a process behind'
-        return 1
-    fi
 }
 
 # Every example ends by itself and says by its exit code whether it went well. They are built with
@@ -137,8 +142,12 @@ stage_scripts() {
 }
 
 stage_clippy() {
+    clippy_all
+}
+
+clippy_all() {
     # `--all-targets` leaves out `long`, which has `test = false`.
-    cargo clippy --workspace --lib --bins --tests --examples --benches --test long --all-features -- -D warnings
+    cargo clippy "$@" --workspace --lib --bins --tests --examples --benches --test long --all-features -- -D warnings
 }
 
 # As docs.rs builds it. The marks of features are unstable, so rustdoc alone is allowed to use them.
@@ -318,6 +327,65 @@ stage_wasm() {
         rustc=$work/wasm/bin/rustc
     fi
     RUSTC=$rustc cargo build --manifest-path dev/probe/Cargo.toml --target "$target"
+}
+
+# All Rust code compiles for other systems, tests included. The C code of ring and SQLite does not, and nothing is linked.
+stage_targets() {
+    local target names
+    for target in x86_64-pc-windows-msvc aarch64-apple-darwin aarch64-unknown-linux-gnu; do
+        add_target "$target" check
+        without_c "$target"
+        clippy_all --target "$target"
+    done
+
+    # The libraries with 32 bits. Only a build finds a constant expression that overflows `usize`.
+    target=i686-unknown-linux-gnu
+    mapfile -t names < <(packages published)
+    add_target "$target" build
+    without_c "$target"
+    cargo build --target "$target" "${names[@]/#/--package=}" --lib
+}
+
+# Programs for Windows under Wine: the tests of files, the log, the transport and the servers, and the demonstration.
+stage_wine() {
+    local target=x86_64-pc-windows-gnu
+    trap stop_wine EXIT
+    start_wine
+    # Not the programs `processes`: Wine passes each operation of a socket through one server, which their clusters overload.
+    impossible=impossible_under_wine checked cargo test --target "$target" --package=synod{,-keeper,-kv,-node,-store} --no-fail-fast \
+        --lib --test it --test wal_process
+
+    local windows=(wine "$CARGO_TARGET_DIR/$target/debug/synod-kv.exe") linux=$CARGO_TARGET_DIR/debug/synod-kv
+    demonstrate "${windows[@]}"
+    # With an example, so that it is built with the features of the tests.
+    cargo build --workspace --bin synod-kv --example outage
+    continue_data 1 "${windows[@]}"
+    continue_data 2 "$linux"
+    continue_data 3 "${windows[@]}"
+}
+
+# continue_data ROUND PROGRAM...: runs a node on the directory of the earlier rounds. It must have their values, take one
+# more, and stop in order at SIGINT, which Wine delivers as Ctrl-C.
+continue_data() {
+    local round=$1 ports node earlier
+    shift
+    mapfile -t ports < <(python3 -c 'from socket import create_server as s
+for it in s(("127.0.0.1", 0)), s(("127.0.0.1", 0)): print(it.getsockname()[1])')
+    local cluster=(--cluster "1=127.0.0.1:${ports[1]}")
+    "$@" serve --id 1 --peers "1=127.0.0.1:${ports[0]}" --client-addr "127.0.0.1:${ports[1]}" --cluster-id 7 \
+        --data "$work/moved data" 2>"$work/node.log" &
+    node=$!
+    local failed=0
+    "$@" put "${cluster[@]}" "key $round" "value $round" || failed=1
+    for earlier in $(seq "$round"); do
+        [ "$("$@" get "${cluster[@]}" "key $earlier")" = "value $earlier" ] || failed=1
+    done
+    kill -INT "$node"
+    if ! wait "$node" || ! grep -q 'stops: interrupted' "$work/node.log" || [ "$failed" != 0 ]; then
+        cat "$work/node.log"
+        say "round $round has failed: $*"
+        return 1
+    fi
 }
 
 # The install lines of the published crates and of the manual, as typed.

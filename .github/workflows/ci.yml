@@ -48,3 +48,25 @@ jobs:
       - env:
           STAGES: ${{ matrix.stages }}
         run: xargs bash .ci/run <<<"$STAGES"
+
+  # The two commands of README.md on the real systems.
+  systems:
+    name: ${{ matrix.os }}
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 70
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [windows-2025, macos-15, ubuntu-24.04-arm]
+    defaults:
+      run:
+        shell: bash
+    env:
+      CARGO_INCREMENTAL: 0
+      CARGO_PROFILE_DEV_DEBUG: false
+    steps:
+      - uses: actions/checkout@v4
+      - run: rustup toolchain install 1.95 && rustup default 1.95
+      - uses: Swatinem/rust-cache@v2
+      - run: cargo run -p synod-kv -- demo
+      - run: cargo test --workspace --no-fail-fast
