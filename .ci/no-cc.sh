@@ -1,8 +1,8 @@
 #!/bin/sh
-# Stands in for the C compiler and the archiver of another system. It compiles nothing, and creates the archives empty.
+# Stands in for the C compiler and the archiver of another system. It compiles nothing, and creates archives without members.
 for argument; do
     case $argument in
-    -out:*) : >>"${argument#-out:}" ;;
-    *.a) : >>"$argument" ;;
+    -out:*) echo '!<arch>' >"${argument#-out:}" ;;
+    *.a) echo '!<arch>' >"$argument" ;;
     esac
 done
