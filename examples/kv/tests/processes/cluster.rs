@@ -14,7 +14,7 @@ use synod_core::NodeId;
 use synod_kv::Addresses;
 use synod_testkit::net::free_address;
 use synod_testkit::process::{Process, Signal, log_file, processes_about};
-use synod_testkit::wait::retry;
+use synod_testkit::wait::{retry, until_true};
 
 use crate::proxy::Proxies;
 
@@ -186,6 +186,10 @@ impl Cluster {
             .stderr(log_file(self.layout.log(node)))
             .spawn();
         let process = Process(child.unwrap());
+        if !wrapper.is_empty() {
+            // If `strace` is killed while it starts, the processes that it has forked stay forever.
+            until_true(|| has_left_its_wrapper(process.0.id(), &self.layout.program));
+        }
         let is_paused = false;
         self.lives.insert(node, Life { process, is_paused });
     }
@@ -289,6 +293,12 @@ impl Cluster {
         retry(|| processes_about(&self.layout.dir), Vec::is_empty);
         Ok(())
     }
+}
+
+/// Returns whether a process executes `program`, or has ended.
+fn has_left_its_wrapper(process: u32, program: &Path) -> bool {
+    let executable = fs::read_link(format!("/proc/{process}/exe")).ok();
+    executable.is_none_or(|it| it.file_name() == program.file_name())
 }
 
 /// Returns the state of a process as in proc(5); `T` means stopped by a signal.
