@@ -48,16 +48,13 @@ pub(super) fn parse(file: &str, text: &str) -> Result<Vec<Entry>, ConfigError> {
     Ok(entries)
 }
 
-/// Returns whether a value begins like `C:\data`, `.\data` or `\\host\share`, whose backslashes are
-/// not doubled. Java would drop them, and use a directory that the operator has not named.
+/// Returns whether a value begins like a path of Windows, and has a backslash that is not doubled.
+/// Java would drop it, and use a directory that the operator has not named.
 fn is_unescaped_path(value: &str) -> bool {
-    let host = value.strip_prefix(r"\\");
-    let Some((first, rest)) = host.unwrap_or(value).split_once('\\') else {
-        return false;
-    };
-    let is_drive = matches!(first.as_bytes(), [letter, b':'] if letter.is_ascii_alphabetic());
-    let is_host = host.is_some() && !first.is_empty();
-    (is_drive || is_host || matches!(first, "." | "..")) && !rest.starts_with('\\')
+    let has_drive = matches!(value.as_bytes(), [letter, b':', b'\\' | b'/', ..] if letter.is_ascii_alphabetic());
+    let other_starts = [r"\\", r".\", r"..\", "./", "../"];
+    let is_path = has_drive || other_starts.iter().any(|it| value.starts_with(it));
+    is_path && value.split(|c| c != '\\').any(|run| run.len() % 2 == 1)
 }
 
 /// Returns whether the line ends with a backslash that is not itself escaped.

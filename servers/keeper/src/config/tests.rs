@@ -98,6 +98,10 @@ fn every_syntax_of_properties_is_read() {
         (r"a=C:\\new\\zk", "a", r"C:\new\zk"),
         #[cfg(windows)]
         (r"a = C:\users\new zk\ ", "a", r"C:\users\new zk\"),
+        #[cfg(windows)]
+        (r"a=C:\\zk\data", "a", r"C:\\zk\data"),
+        #[cfg(windows)]
+        ("a=C:/zk\\data\\\n# not a part of it", "a", r"C:/zk\data\"),
         (r"a=\\\\host\\zk", "a", r"\\host\zk"),
         #[cfg(windows)]
         (r"a=\\host\zk", "a", r"\\host\zk"),
