@@ -16,6 +16,8 @@ pub(super) fn node_id(text: &str) -> Result<NodeId, String> {
 /// Checks the form of an address. Names are resolved for each connection, because their addresses
 /// may change.
 pub(super) fn address(text: &str) -> Result<String, String> {
+    // A value from a file of Windows ends with a carriage return.
+    let text = text.trim();
     let wrong = |why: &str| Err(format!("address ({text}) must be HOST:PORT{why}"));
     let Some((host, port)) = text.rsplit_once(':') else {
         return wrong("");
@@ -61,7 +63,8 @@ fn one_address(text: &str) -> Result<(NodeId, String), String> {
 /// Parses `1=host:port,2=host:port,...`. Unlike `synod`, it refuses node 0.
 pub(super) fn numbered(text: &str) -> Result<Addresses, String> {
     let mut all = Addresses::new();
-    // Lists may end with a comma.
+    // A list may come from a file with a byte-order mark, and may end with a comma.
+    let text = text.trim_start_matches('\u{feff}');
     let list = text.trim_end_matches(|c: char| c == ',' || c.is_whitespace());
     for part in list.split(',') {
         let (id, address) = one_address(part.trim())?;
@@ -96,6 +99,11 @@ mod tests {
     use super::*;
 
     #[test]
+    fn an_address_may_end_with_a_carriage_return() {
+        assert_eq!(address("a:1\r").as_deref(), Ok("a:1"));
+    }
+
+    #[test]
     fn a_list_of_nodes_may_have_blanks_and_a_comma_at_its_end() {
         let expected = numbered("1=a:1,2=b:2").unwrap();
         assert_eq!(expected.len(), 2);
@@ -104,6 +112,7 @@ mod tests {
             " 1 = a:1 ,2=b:2 ",
             "1=a:1,2=b:2,",
             "1=a:1,\n2=b:2,\n",
+            "\u{feff}1=a:1,\r\n2=b:2\r\n",
         ] {
             assert_eq!(numbered(text).as_ref(), Ok(&expected), "{text:?}");
         }
