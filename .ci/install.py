@@ -24,6 +24,9 @@ TESTING_MAIN = "#[cfg(test)] use synod::test::check as _; fn main() {}"
 # The page on own I/O has the reader copy an example from here, with the directory of its modules.
 NODE_EXAMPLES = ROOT / "base/node/examples"
 
+# The page on shards has the reader copy all files of this example.
+SHARDS = ROOT / "servers/synod/examples/shards"
+
 
 def blocks(page: Path, language: str) -> list[str]:
     return re.findall(rf"^```{language}[^\n]*\n(.*?)^```", page.read_text(), re.MULTILINE | re.DOTALL)
@@ -34,6 +37,8 @@ def program(page: Path) -> str:
         return TESTING_MAIN
     if page.name == "own-io.md":
         return (NODE_EXAMPLES / "custom_storage.rs").read_text()
+    if page.name == "shards.md":
+        return (SHARDS / "main.rs").read_text()
     code = blocks(page, "rust")
     return "".join([*code[:2], GUIDE_MAIN]) if page.name == "guide.md" else code[0]
 
@@ -51,6 +56,8 @@ def installs(page: Path, lines: str, code: str, crate: Path) -> bool:
     (crate / "src/main.rs").write_text(code)
     if page.name == "own-io.md":
         shutil.copytree(NODE_EXAMPLES / "own_io", crate / "src/own_io")
+    if page.name == "shards.md":
+        shutil.copytree(SHARDS, crate / "src", dirs_exist_ok=True)
     typed = subprocess.run(
         ["sh", "-ec", f"{lines}\ncargo check --all-targets"],
         cwd=crate,

@@ -236,6 +236,10 @@ pub(crate) fn quotations(tree: &Tree) -> Vec<String> {
             "docs/using/own-io.md",
             "base/node/examples/own_io/cluster.rs",
         ),
+        (
+            "docs/using/groups.md",
+            "servers/synod/tests/processes/shards.rs",
+        ),
         ("docs/using/own-loop.md", "raft/examples/by_hand.rs"),
         ("docs/using/durable.md", "examples/sqlite/src/lib.rs"),
         ("README.md", "servers/synod/README.md"),

@@ -26,6 +26,7 @@ mod named;
 mod own_io;
 mod pods;
 mod sets;
+mod shards;
 mod silent_leader;
 mod store;
 #[path = "../it/support.rs"]
