@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use futures::future::{join_all, select_ok};
 use synod::encoding::{decode, encode};
 use synod_core::client::{ClientRequest, ClientResponse};
 use synod_core::{ClientConfig, GroupId, NodeId, ReadLevel};
@@ -62,7 +63,7 @@ impl Client {
     /// Closes the sessions, which would otherwise stay in their shards for an hour.
     pub(crate) async fn close(self) {
         let open = self.sessions.iter().filter_map(OnceLock::get);
-        futures::future::join_all(open.map(ClientHandle::close)).await;
+        join_all(open.map(ClientHandle::close)).await;
     }
 
     pub(crate) fn shard_of(&self, key: &str) -> GroupId {
@@ -105,23 +106,31 @@ pub(crate) async fn status(addresses: &[String]) -> Result<Status> {
     }
 }
 
-/// Repeats a request of an operator at one host after the other, until one of them decides it.
+/// Sends a request to all these hosts, and repeats it until one of them decides it. Except for
+/// calls, each request is safe to repeat.
 pub(crate) async fn ask_any(addresses: &[String], request: Request) -> Result<Response> {
     let deadline = Instant::now() + TIMEOUT;
     loop {
-        let mut reasons = Vec::new();
-        for address in addresses {
-            let reason = match Connection::new(address.clone()).ask(request.clone()).await {
-                Ok(Response::Refused(reason)) => return Err(reason.into()),
-                Ok(Response::Unavailable(reason)) => reason,
-                Ok(response) => return Ok(response),
-                Err(_) => "no answer".into(),
-            };
-            reasons.push(format!("{address}: {reason}"));
+        let attempts = addresses
+            .iter()
+            .map(|address| Box::pin(ask_once(address, request.clone())));
+        match select_ok(attempts).await {
+            Ok((Response::Refused(reason), _)) => return Err(reason.into()),
+            Ok((response, _)) => return Ok(response),
+            Err(reason) if Instant::now() > deadline => return Err(reason.into()),
+            Err(_) => sleep(PAUSE).await,
         }
-        if Instant::now() > deadline {
-            return Err(reasons.join("; ").into());
-        }
-        sleep(PAUSE).await;
     }
+}
+
+/// Asks one host. The error says why that host does not serve.
+pub(crate) async fn ask_once(address: &str, request: Request) -> Result<Response, String> {
+    let connection = Connection::new(address.into());
+    let reason = match connection.ask(request).await {
+        Ok(Response::Unavailable(reason)) => format!("it cannot reach the directory: {reason}"),
+        Ok(response) => return Ok(response),
+        Err(AskError::Undelivered) => "cannot connect".into(),
+        Err(AskError::Broken) => "no answer from a client port".into(),
+    };
+    Err(format!("{address}: {reason}"))
 }

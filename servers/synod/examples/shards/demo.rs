@@ -32,7 +32,7 @@ pub(crate) async fn run(shards: u64) -> Result<()> {
                 .write(key, Write::Append(format!("{} ", count.get())))
                 .await?;
             count.set(count.get() + 1);
-            sleep(Duration::from_millis(50)).await;
+            sleep(Duration::from_millis(100)).await;
         }
         Ok(())
     });

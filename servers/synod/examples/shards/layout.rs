@@ -146,7 +146,8 @@ impl Layout {
         }
         let mut others = self.hosts.values().filter(|it| **it != address);
         if let Some(other) = others.find(|it| it.id == id || it.peers == address.peers) {
-            return Err(format!("host {} is at {}", other.id.0, other.peers));
+            let Address { id, peers, clients } = other;
+            return Err(format!("host {} is at {peers} and {clients}", id.0));
         }
         self.hosts.insert(id, address);
         self.planned = 0;

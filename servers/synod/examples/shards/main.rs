@@ -40,7 +40,7 @@ use synod_core::NodeId;
 
 use client::{Client, ask_any};
 use database::Database;
-use layout::Address;
+use layout::{Address, NO_SHARDS};
 use store::Write;
 use wire::Request;
 
@@ -72,7 +72,7 @@ enum Command {
     Add { host: Address },
     /// Moves all shards away from a host, which may be down.
     Remove { id: u64 },
-    /// Shows the shards of each host, and the moves under way.
+    /// Shows the shards of each host, the moves under way, and the hosts that do not serve.
     Status,
     /// Prints the value of a key.
     Get { key: String },
@@ -140,10 +140,7 @@ async fn run(Arguments { via, command }: Arguments) -> Result<()> {
         Command::Init { shards } => ask(Request::Init(shards)).await,
         Command::Add { host } => ask(Request::Add(host)).await,
         Command::Remove { id } => ask(Request::Remove(NodeId(id))).await,
-        Command::Status => {
-            println!("{}", client::status(&via).await?.layout);
-            Ok(())
-        }
+        Command::Status => print_status(&via).await,
         Command::Get { key } => {
             let value = Client::connect(&via).await?.read(&key).await?;
             println!("{}", value.ok_or("the key has no value")?);
@@ -172,4 +169,18 @@ async fn serve(options: Serve) -> Result<()> {
         database.storages()
     };
     serve::run(options.host, options.founders, database, storages).await
+}
+
+async fn print_status(via: &[String]) -> Result<()> {
+    let layout = client::status(via).await?.layout;
+    if layout.shards() == 0 {
+        return Err(NO_SHARDS.into());
+    }
+    println!("{layout}");
+    for (id, address) in &layout.hosts {
+        if let Err(reason) = client::ask_once(&address.clients, Request::Status).await {
+            println!("  host {} does not serve at {reason}", id.0);
+        }
+    }
+    Ok(())
 }

@@ -6,12 +6,14 @@ use std::time::Duration;
 
 use futures::future::{join_all, try_join_all};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use synod::{Typed, raft};
+use synod::Typed;
+use synod::raft::{self, RaftEvent};
 use synod_core::replicated_log::LogLimits;
+use synod_core::replication::IdentityEvent;
 use synod_core::{GroupId, NodeId, SessionLimits, Sessions, StateMachine};
 use synod_node::clock::TokioClock;
 use synod_node::multiplex::Multiplexer;
-use synod_node::{ApplyOn, Config, Environment, Handle, Node};
+use synod_node::{ApplyOn, Config, Environment, EventOrGap, Handle, Node};
 use tokio::sync::mpsc;
 use tracing::Instrument as _;
 
@@ -97,8 +99,11 @@ impl Replicas {
         let (node, handle) = Node::from_config(environment, state, config, raft).await?;
 
         let failures = self.failures.clone();
+        let warnings = handle
+            .events()
+            .for_each(async |event| warn_of_lost_disks(&event));
         let running = async move {
-            if let Err(error) = node.run().await {
+            if let (Err(error), ()) = tokio::join!(node.run(), warnings) {
                 failures.send(format!("group {}: {error}", id.0)).ok();
             }
         };
@@ -141,5 +146,20 @@ impl Replicas {
 
     fn running(&self) -> MutexGuard<'_, BTreeMap<GroupId, Handle>> {
         self.running.lock().expect("no task panics with the lock")
+    }
+}
+
+/// Logs that this node or a peer has lost its data, has an older copy, or is of another cluster.
+fn warn_of_lost_disks(event: &EventOrGap) {
+    let EventOrGap::Event(event) = event else {
+        return;
+    };
+    match event.detail() {
+        Some(RaftEvent::Identity(IdentityEvent::ClusterFounded(_))) => {}
+        Some(RaftEvent::Identity(event)) => tracing::warn!("{event}"),
+        Some(RaftEvent::Amnesia { peer, .. }) => {
+            tracing::warn!("host {} has lost its data: replace it", peer.0);
+        }
+        _ => {}
     }
 }
