@@ -54,7 +54,13 @@ fn is_unescaped_path(value: &str) -> bool {
     let has_drive = matches!(value.as_bytes(), [letter, b':', b'\\' | b'/', ..] if letter.is_ascii_alphabetic());
     let other_starts = [r"\\", r".\", r"..\", "./", "../"];
     let is_path = has_drive || other_starts.iter().any(|it| value.starts_with(it));
-    is_path && value.split(|c| c != '\\').any(|run| run.len() % 2 == 1)
+    // Such an escape of Java is unlikely to begin a name.
+    let is_escape = |rest: &str| match rest.strip_prefix('u') {
+        Some(digits) => hexadecimal_unit(&mut digits.chars()).is_some(),
+        None => rest.starts_with([' ', ':', '=', '#', '!']),
+    };
+    let single = value.replace(r"\\", "");
+    is_path && !single.split('\\').skip(1).all(is_escape)
 }
 
 /// Returns whether the line ends with a backslash that is not itself escaped.

@@ -102,6 +102,7 @@ fn every_syntax_of_properties_is_read() {
         (r"a=C:\\zk\data", "a", r"C:\\zk\data"),
         #[cfg(windows)]
         ("a=C:/zk\\data\\\n# not a part of it", "a", r"C:/zk\data\"),
+        (r"a=C:/my\ zk/caf\u00e9", "a", "C:/my zk/café"),
         (r"a=\\\\host\\zk", "a", r"\\host\zk"),
         #[cfg(windows)]
         (r"a=\\host\zk", "a", r"\\host\zk"),
