@@ -298,7 +298,7 @@ impl Cluster {
 /// Returns whether a process executes `program`, or has ended.
 fn has_left_its_wrapper(process: u32, program: &Path) -> bool {
     let executable = fs::read_link(format!("/proc/{process}/exe")).ok();
-    executable.is_none_or(|it| it.file_name() == program.file_name())
+    executable.is_none_or(|it| it == program.canonicalize().unwrap())
 }
 
 /// Returns the state of a process as in proc(5); `T` means stopped by a signal.
