@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use futures::TryFutureExt as _;
 use futures::future::{join_all, select_ok};
 use synod::encoding::{decode, encode};
 use synod_core::client::{ClientRequest, ClientResponse};
@@ -106,21 +107,35 @@ pub(crate) async fn status(addresses: &[String]) -> Result<Status> {
     }
 }
 
-/// Sends a request to all these hosts, and repeats it until one of them decides it. Except for
-/// calls, each request is safe to repeat.
+/// Repeats a request that is not a call, until one of these hosts decides it.
 pub(crate) async fn ask_any(addresses: &[String], request: Request) -> Result<Response> {
     let deadline = Instant::now() + TIMEOUT;
     loop {
-        let attempts = addresses
-            .iter()
-            .map(|address| Box::pin(ask_once(address, request.clone())));
-        match select_ok(attempts).await {
-            Ok((Response::Refused(reason), _)) => return Err(reason.into()),
-            Ok((response, _)) => return Ok(response),
+        match ask_fastest(addresses, request.clone()).await {
+            Ok(Response::Refused(reason)) => return Err(reason.into()),
+            Ok(response) => return Ok(response),
             Err(reason) if Instant::now() > deadline => return Err(reason.into()),
             Err(_) => sleep(PAUSE).await,
         }
     }
+}
+
+async fn ask_fastest(addresses: &[String], request: Request) -> Result<Response, String> {
+    // A change goes to one host only. A hung one could apply it long after another has refused it.
+    let is_change = !matches!(request, Request::Hello | Request::Status);
+    let probe = if is_change {
+        &Request::Status
+    } else {
+        &request
+    };
+    let probes = addresses.iter().map(|address| {
+        Box::pin(ask_once(address, probe.clone()).map_ok(move |response| (address, response)))
+    });
+    let ((address, response), _) = select_ok(probes).await?;
+    if is_change {
+        return ask_once(address, request).await;
+    }
+    Ok(response)
 }
 
 /// Asks one host. The error says why that host does not serve.

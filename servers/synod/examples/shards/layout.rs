@@ -39,18 +39,15 @@ pub(crate) struct Layout {
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Group {
     pub(crate) holders: Vec<NodeId>,
-    pub(crate) first_voters: Vec<NodeId>,
-    /// The first voters that have been holders ever since. Any other replica can only join.
+    /// The first voters. The first move clears them: a founder that starts late could otherwise be
+    /// elected by the empty replica of a host that has left the group and has come back.
     pub(crate) founders: Vec<NodeId>,
 }
 
 impl Group {
-    pub(crate) fn founded_by(hosts: Vec<NodeId>) -> Self {
-        Self {
-            holders: hosts.clone(),
-            first_voters: hosts.clone(),
-            founders: hosts,
-        }
+    pub(crate) fn founded_by(founders: Vec<NodeId>) -> Self {
+        let holders = founders.clone();
+        Self { holders, founders }
     }
 }
 
@@ -179,9 +176,8 @@ impl Layout {
         if group == DIRECTORY {
             self.hosts.retain(|id, _| holders.contains(id));
         }
-        let group = &mut self.groups[group.0 as usize];
-        group.founders.retain(|id| holders.contains(id));
-        group.holders = holders;
+        let founders = Vec::new();
+        self.groups[group.0 as usize] = Group { holders, founders };
     }
 
     /// Gives the moves under way their present targets, and starts further ones.

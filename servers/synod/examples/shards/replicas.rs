@@ -15,6 +15,7 @@ use synod_node::clock::TokioClock;
 use synod_node::multiplex::Multiplexer;
 use synod_node::{ApplyOn, Config, Environment, EventOrGap, Handle, Node};
 use tokio::sync::mpsc;
+use tokio::task::JoinHandle;
 use tracing::Instrument as _;
 
 use crate::Result;
@@ -37,22 +38,31 @@ pub(crate) struct Replicas {
     pub(crate) database: Arc<Database>,
     pub(crate) storages: Storages,
     pub(crate) multiplexer: Multiplexer,
-    pub(crate) running: Mutex<BTreeMap<GroupId, Handle>>,
+    pub(crate) running: Mutex<BTreeMap<GroupId, Replica>>,
     /// The receiver of the errors that end the host.
     pub(crate) failures: mpsc::UnboundedSender<String>,
 }
 
+/// A running node, and its task.
+pub(crate) struct Replica(Handle, JoinHandle<()>);
+
 impl Replicas {
     pub(crate) fn get(&self, group: GroupId) -> Option<Handle> {
-        self.running().get(&group).cloned()
+        self.running()
+            .get(&group)
+            .map(|Replica(node, _)| node.clone())
     }
 
     /// Stops the replicas that this host does not hold. Returns whether there were any.
     pub(crate) async fn stop_surplus(&self, layout: &Layout) -> bool {
-        let is_surplus = |group: &GroupId, _: &mut Handle| layout.is_surplus(*group, self.id);
+        let is_surplus = |group: &GroupId, _: &mut Replica| layout.is_surplus(*group, self.id);
         let ending = Vec::from_iter(self.running().extract_if(.., is_surplus));
-        join_all(ending.iter().map(|(_, node)| node.shutdown())).await;
-        !ending.is_empty()
+        let stops = ending.into_iter().map(async |(_, Replica(node, task))| {
+            node.shutdown().await;
+            // The group can be opened again only when its task has dropped the transport.
+            task.await.ok();
+        });
+        !join_all(stops).await.is_empty()
     }
 
     /// Deletes the replicas that this host does not hold, and starts those that it holds.
@@ -107,11 +117,11 @@ impl Replicas {
                 failures.send(format!("group {}: {error}", id.0)).ok();
             }
         };
-        tokio::spawn(running.instrument(tracing::error_span!("group", id = id.0)));
+        let task = tokio::spawn(running.instrument(tracing::error_span!("group", id = id.0)));
         handle
             .wait_for_status(|it| it.applied >= it.snapshot, Duration::MAX)
             .await?;
-        self.running().insert(id, handle.clone());
+        self.running().insert(id, Replica(handle.clone(), task));
         Ok(handle)
     }
 
@@ -139,12 +149,12 @@ impl Replicas {
             .quiesce_after(heartbeat * 6);
         // Any other replica has no voters, and waits until the leader of its group adds it.
         if group.founders.contains(&self.id) {
-            raft = raft.voters(group.first_voters.iter().copied());
+            raft = raft.voters(group.founders.iter().copied());
         }
         Ok(raft.build()?)
     }
 
-    fn running(&self) -> MutexGuard<'_, BTreeMap<GroupId, Handle>> {
+    fn running(&self) -> MutexGuard<'_, BTreeMap<GroupId, Replica>> {
         self.running.lock().expect("no task panics with the lock")
     }
 }

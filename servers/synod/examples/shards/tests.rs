@@ -153,9 +153,7 @@ fn only_the_share_of_a_new_host_moves() {
     let share = Vec::from_iter(layout.held_by(NodeId(4)));
     assert!((130..170).contains(&share.len()), "{}", share.len());
     assert_eq!(moves, share.len() + 1);
-    for (_, group) in share {
-        assert_eq!(group.founders.len(), 2, "the former holder can only join");
-    }
+    assert!(share.iter().all(|(_, it)| it.founders.is_empty()));
 }
 
 #[test]
