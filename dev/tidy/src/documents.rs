@@ -203,7 +203,7 @@ pub(crate) fn quotations(tree: &Tree) -> Vec<String> {
             "servers/synod/examples/guide.rs",
         ),
         (
-            "docs/operating/operations.md",
+            "docs/operating/numbered.md",
             "servers/synod/examples/guide.rs",
         ),
         ("docs/operating/tls.md", "servers/synod/examples/guide.rs"),
