@@ -84,6 +84,13 @@ demonstrate() {
     python3 .ci/report.py "$work/report.json"
 }
 
+# The operator's steps, as the pages of the manual have them.
+stage_manual() {
+    # As in `demo`.
+    cargo build --workspace --bins --example outage
+    python3 .ci/manual.py "$CARGO_TARGET_DIR/debug"
+}
+
 # Every example ends by itself and says by its exit code whether it went well. They are built with
 # the tests; what is built here is what is missing. Those that simulate clusters take fewer than they would.
 stage_examples() {

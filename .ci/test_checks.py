@@ -4,8 +4,19 @@ import contextlib
 import io
 import unittest
 
+import manual
 import released_exceptions
 import results
+
+
+class Manual(unittest.TestCase):
+    def test_a_step_has_the_output_after_it(self) -> None:
+        page = "1. Read.\n\n   ```sh\n   get\n   ```\n\n   ```text\n   green\n   ```\n```rust\nget()\n```\n"
+        self.assertEqual(manual.steps(page), [manual.Step("   get\n", "   green\n")])
+
+    def test_numbers_may_differ_and_words_may_not(self) -> None:
+        self.assertEqual(manual.missing_words("node 7 at i3 votes", "node 9 at i5 votes"), set())
+        self.assertEqual(manual.missing_words("node 7 votes", "node 7 learns"), {"votes"})
 
 
 class Results(unittest.TestCase):
