@@ -71,6 +71,13 @@
 //! Other keys wait for these steps, each of which takes `claim_ttl`. Relays that share a process do
 //! not know of each other's suspects.
 //!
+//! One claim covers up to 100 messages of a key. If the fatal message was not the first message of
+//! its claim, it becomes a dead letter after five crashes instead of four.
+//!
+//! On PostgreSQL, if the server's answer to a claim is lost, the relay releases the keys of that
+//! claim. If the server's clock jumps forward, claims end early, which causes duplicates. If it
+//! jumps back, each current claim and backoff lasts at worst for its full length once more.
+//!
 //! # Limits
 //!
 //! | part | limit |

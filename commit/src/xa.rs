@@ -63,6 +63,27 @@
 //! After a deadlock or a serialization failure in one party, [`Cause::is_conflict`] tells to retry.
 //!
 //! `docs/using/xa.md` in the repository describes faults, alerts and the work of operators.
+//!
+//! # Copies of the log
+//!
+//! A dump or a clone for staging can contain a copy of the log. The managers that use the copy and
+//! those that use the original may then share a database server. The two deployments keep their
+//! transactions apart as follows:
+//!
+//! - Each transaction has a number. Whenever a process writes to its seat, it reserves in the log
+//!   the numbers for its next transactions. Each process begins its numbers at a random point, so
+//!   the two deployments reserve different numbers.
+//! - A manager rolls back a transaction only if its own log has reserved the transaction's number.
+//!
+//! The reserved numbers do not protect all transactions, so **keep a copy away from the original's
+//! parties if you can**. The copy also contains the numbers that the original had reserved when the
+//! copy was made. These numbers belong to the transactions that the original began before that
+//! moment, or up to a quarter of a lease (2.5 s by default) later. A manager that uses the copy
+//! rolls back the prepared branches of those transactions. If the original has committed other
+//! branches of the same transaction, the original reports an incident.
+//!
+//! A restored log acts like a copy. Its managers roll back the transactions that were under way at
+//! the backup, and leave the branches of later transactions prepared, as orphans.
 
 mod branch;
 mod builder;

@@ -180,6 +180,8 @@ impl Sagas {
     /// In a parked saga, it also replaces a different result that was given by hand, and retries
     /// the saga. Steps that have used the earlier result are not repeated.
     ///
+    /// A result that a participant has returned cannot be replaced.
+    ///
     /// # Errors
     ///
     /// [`Error::Invalid`] if that call is not due, for example because it was resolved already, or

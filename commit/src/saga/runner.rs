@@ -35,6 +35,12 @@ use crate::sync::lock;
 const WRITE_ATTEMPTS: u32 = 3;
 
 /// The worker of one process. It runs the sagas of all processes whose plans it has.
+///
+/// If a step crashes the process, all calls in progress fail with "the runner has recorded no
+/// answer", including those of other sagas. The backoffs are partly random, so these calls are
+/// repeated at different times, and the other sagas can finish their calls before the next crash.
+/// The crashes may still park or abort another saga, if its policy allows few attempts or its calls
+/// take long.
 #[must_use = "sagas make progress only while a runner runs"]
 pub struct Runner {
     shared: Arc<Shared>,

@@ -111,6 +111,10 @@ impl Builder {
     }
 
     /// Sets how long the work of a transaction may take. Default: 1 minute.
+    ///
+    /// The database server ends a branch that waits or is idle for longer than this time, even if
+    /// the branch's process has stopped or died. The server never ends a prepared branch in this
+    /// way.
     pub fn transaction_timeout(mut self, timeout: Duration) -> Self {
         self.config = self.config.transaction_timeout(timeout);
         self
@@ -132,6 +136,13 @@ impl Builder {
     /// Sets the most transactions of this process that have branches, and so its connections to each
     /// party. Further ones wait, within their `transaction_timeout`. Each server must have room for
     /// this number and two more, for each process. Default: 32.
+    ///
+    /// Waiting transactions start in the order of their arrival, as long as no caller gives up, for
+    /// example after a time-out. When callers give up, the newest transactions start first, because
+    /// they have the most time left. This keeps up the rate of commits under overload.
+    ///
+    /// If a party does not answer, only one transaction at a time tries to reach it. Other
+    /// transactions that need the party fail at once.
     pub const fn max_active(mut self, max_active: usize) -> Self {
         self.max_active = max_active;
         self

@@ -76,6 +76,26 @@ impl Shared {
 }
 
 /// The task of a [`Manager`](super::Manager). No commit makes progress without it.
+///
+/// # Load on the log
+///
+/// If several commits of a process wait for the log at the same time, the process records them with
+/// one conditional write. It need not read the log before that write.
+///
+/// An idle process renews its lease after each quarter of the lease's length, so every 2.5 s by
+/// default. Just as often, it reads these seats to find out whether their processes have died:
+///
+/// - each seat that has a prepared branch;
+/// - one further seat, taking the seats in turn.
+///
+/// Once the process has read a seat, it keeps reading that seat until the seat's lease is renewed
+/// or the seat is free. So the load from an idle process depends neither on the number of other
+/// processes nor on the number of seats that were ever used.
+///
+/// If a failed process has left no prepared branch, it holds no locks, and freeing its seat is not
+/// urgent. Another process notices the failure only when it reaches that seat in its round of all
+/// seats, and then frees the seat. If `Manager::ask` or `Manager::status` reads the seat earlier,
+/// the seat is freed 1 to 1.5 times the length of a lease after that call.
 #[must_use = "spawn `run()`"]
 pub struct Driver {
     shared: Arc<Shared>,

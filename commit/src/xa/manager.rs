@@ -94,6 +94,9 @@ impl Manager {
     }
 
     /// Asks all parties and the log for the prepared branches of all processes, with their ages and reasons.
+    ///
+    /// MySQL and MariaDB do not report the age of a branch. For these parties, the age counts from
+    /// the first scan that found the branch.
     pub async fn status(&self) -> Status {
         let shared = &self.shared;
         let mut status = operator::status(&shared.setup, shared.own().number).await;

@@ -85,8 +85,39 @@ pub struct SeatStatus {
     pub incidents: Vec<Incident>,
 }
 
-/// An end of a branch that its party or an operator has decided, or whose outcome the party cannot
-/// prove. Check the data of its transaction.
+/// A report that a branch may have ended differently from the rest of its transaction. Either its
+/// party or an operator has decided the outcome, or the party cannot prove the outcome. Check the
+/// data of the transaction.
+///
+/// # Proof of an outcome
+///
+/// For each branch of a commit, the log keeps a *receipt*: a value by which the party can look up
+/// the outcome. The manager uses the receipt if the party no longer lists the branch as prepared.
+/// PostgreSQL looks up the outcome with `pg_xact_status`. MySQL and MariaDB use a counter that
+/// `MySqlXa::create` sets up. If the party does not answer, the commit stays unfinished, and the
+/// manager asks again.
+///
+/// A party cannot prove the outcome in these cases:
+///
+/// - A PostgreSQL standby was promoted, or a dump was restored. The receipt holds PostgreSQL's id
+///   of the transaction, and the server may since have given that id to another transaction. A
+///   failover therefore causes incidents for the commits that it has interrupted.
+/// - The party gives no receipts. That is true of `KeyValue`, synod's own key-value party, and of a
+///   MySQL or MariaDB without the counter.
+///
+/// # Splits that are not reported
+///
+/// A transaction is *split* if it has committed in some parties and not in others. The manager does
+/// not notice a split in two cases, because it checks only the transactions that the log lists as
+/// unfinished commits:
+///
+/// - A process dies before it has decided a transaction, and an administrator commits one of the
+///   transaction's branches by hand. The manager that takes over finds no commit in the log, and
+///   rolls back the other branches.
+/// - A party loses a commit that it has confirmed, as can happen when an asynchronous standby is
+///   promoted. If the promoted standby still has the prepared branch, the process that made the
+///   commit commits the branch again. This works only if that process is still running, and only
+///   for the last 16,384 commits of the process.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[non_exhaustive]
 pub struct Incident {

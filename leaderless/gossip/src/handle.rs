@@ -35,6 +35,23 @@ pub use network::Network;
 /// and the last stream of [`Changes`] are dropped.
 ///
 /// A command takes effect even if its future is dropped after the first poll.
+///
+/// # Limits
+///
+/// - A packet has at most 1,232 bytes, so that no network fragments it. A node drops and counts any
+///   larger packet that it receives.
+/// - The name of a member and the key of a tag have at most 120 bytes. A longer one causes
+///   `Error::Name`.
+/// - A node drops and counts the members beyond `max_members`. It also drops and counts a newly
+///   discovered node while three times that many probes are in progress.
+/// - A node has three queues of news to pass on: one for suspicions, refutations and departures,
+///   one for new members and tags, and one for broadcasts. Each holds 4,096 items. A full queue
+///   drops the item that was sent most often.
+/// - Up to 4,096 packets and events can wait for a slow network. The node drops and counts further
+///   ones, except the events that report a change of a member.
+/// - A node waits a quarter of a probe interval for the network to take a batch of packets. It then
+///   drops the rest of the batch, and reports that.
+/// - A node with more than 64 seeds keeps a random selection of 64.
 pub struct Gossip {
     node: Arc<Node>,
     /// The position of this handle in the changes, which it shares only with its stream.

@@ -37,6 +37,31 @@ pub(crate) const SIGNATURE_BYTES: usize = 16;
 ///
 /// To turn authentication on, the steps are `Keys::none().accept(new)`,
 /// `Keys::new(new)?.accept_unsigned()` and `Keys::new(new)`.
+///
+/// A signed packet ends with 16 bytes of an HMAC-SHA-256.
+///
+/// # Without keys
+///
+/// Any host that reaches the port can add members, remove members, and make the nodes send pings to
+/// other hosts. That host can also forge a high version number for a member's tags. The other nodes
+/// then ignore the member's real tags as outdated, until the member restarts. A forged sequence
+/// number likewise blocks the member's broadcasts.
+///
+/// # Replayed packets
+///
+/// Keys do not stop an attacker from recording a packet and sending it again. A replayed packet
+/// cannot add a member, or bring back earlier values of the tags that a member has published about
+/// itself. Nor can it remove a member that is able to refute a suspicion. But a replayed packet
+/// can:
+///
+/// - make nodes send pings, answers and lists of members, and make a member refute a suspicion
+///   once;
+/// - use up the limited number of times that a node sends each rumour;
+/// - delay the change `Alone`, by which a node reports that it lists no other member, or make
+///   `joined` return too early;
+/// - make a node deliver a broadcast twice, if the node has meanwhile removed the broadcast's
+///   sender from its list and added it again;
+/// - deliver an old broadcast to a member that joined after the broadcast was sent.
 #[derive(Clone, Debug)]
 pub struct Keys {
     /// If this node signs, it uses the first key.

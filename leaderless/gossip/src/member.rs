@@ -9,6 +9,25 @@ use crate::error::{Error, check_name, check_range};
 use crate::message::{Incarnation, Life, NAME_BYTES, Record, TAG_BYTES};
 
 /// One start of a named node, with its address and its tags. Clones are cheap.
+///
+/// # Restarts and duplicate names
+///
+/// Three values identify a member:
+///
+/// - Its *name* is chosen by the application.
+/// - Its *life* is a random number that identifies one start of the node.
+/// - Its *incarnation* is a counter that only the member raises, to refute a suspicion or to
+///   supersede an earlier life.
+///
+/// When a member restarts, the other nodes report `Down` for its former life, and then `Up` for the
+/// new life. If the address is the same, they report both changes at once, even if the name has
+/// changed. A member that restarts at another address first probes its former address, for one
+/// probe interval.
+///
+/// If the former life answers, two nodes are running under one name, and both report
+/// `Change::Conflict`. The node that joined first keeps the name, and the other node takes it when
+/// the first node is down. But the first node loses its name if it answers that first probe neither
+/// directly nor through other members.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Member(Arc<Fields>);
 

@@ -98,6 +98,11 @@ impl Copies {
     /// Requests then succeed on each side of a partition that has enough members, and a read can
     /// miss a write until the stand-ins have handed it over. Until then, a stand-in can also return
     /// a value that all replicas have replaced.
+    ///
+    /// That includes deleted values, and a read can return an old value together with the value
+    /// that has replaced it. A session at the level `ReadYourWrites`, `MonotonicReads` or `Causal`
+    /// gets no such old values. But if only an unreachable stand-in has a write of that session, a
+    /// read of the session may wait for the stand-in, and then fail with `Error::Behind`.
     #[must_use]
     pub const fn sloppy(mut self) -> Self {
         self.is_sloppy = true;

@@ -50,6 +50,41 @@ const INTERVAL: Duration = Duration::from_secs(1);
 ///     Ok(server.stopped().await?)
 /// }
 /// ```
+///
+/// # Restoring a node from an older copy
+///
+/// A node can start from an older copy of its disk. A virtual machine can also return to a snapshot
+/// that includes its memory. In both cases the node has forgotten writes, and only its peers can
+/// notice that.
+///
+/// Each node therefore tells its peers how far its storage has advanced: at each start, and every
+/// 5 s while it stores writes. A restored node may meet a peer that remembers a later state of the
+/// node's storage. The node then fetches its data again, as if its disk were empty. These risks
+/// remain:
+///
+/// - While all peers that know the later state are down or unreachable, the restore looks like an
+///   ordinary restart. Reads can then miss writes.
+/// - A virtual machine that is restored with its memory answers requests at once. Until the first
+///   peer has answered that machine, a read that needs no other replica can miss writes.
+/// - With weak or sloppy quorums, the answer to a write that begins on the restored node can
+///   contain values that were replaced after the copy was taken.
+/// - Writes with W = 1 may be lost.
+/// - A virtual machine that is restored with its memory can erase the writes that it has forgotten
+///   from the other replicas, too. That happens only if two things coincide. First, the machine
+///   begins new writes before it notices that its connections have ended. Second, the first peer
+///   that it then meets has missed the forgotten writes, and so cannot tell the machine about them.
+///
+/// # Space that is never freed
+///
+/// A deletion leaves a *tombstone*, a record that the key was deleted. The nodes normally remove
+/// the tombstone once they have compared their data. Some tombstones can stay forever in two cases:
+///
+/// - A node has lost its disk.
+/// - A node has lost an unacknowledged write in a crash, but a later write of that node has
+///   survived.
+///
+/// Each time a node starts and then writes to a partition, that partition also grows by 16 bytes
+/// forever. The same happens each time a node loses all its links and then writes to the partition.
 #[derive(Debug)]
 #[must_use = "dropping a server stops it"]
 pub struct Server {
@@ -110,6 +145,10 @@ impl Server {
     ///
     /// While nodes have different members, a read can miss a write. Wait until all nodes are
     /// [ready](Self::ready) before the next change.
+    ///
+    /// If the network is split and each side has its own list of members, both sides accept writes.
+    /// When the sides meet again, these writes appear as concurrent values. Nodes that get a list
+    /// with none of the old members form a new cluster.
     pub fn set_members(&self, members: Members) {
         // Under the lock of the channel, so that concurrent calls leave one list and its layout.
         self.members.send_modify(|current| {

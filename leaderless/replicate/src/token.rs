@@ -41,12 +41,18 @@ pub enum Level {
     Eventual,
 }
 
-/// What a session has written and read. Any node can continue the session from it.
+/// The record of what a session has written and read. Any node can continue the session from it.
 ///
-/// It omits the writes that all replicas have, so it takes 16 bytes for each replica that has
-/// written lately in a partition that the session depends on. While a replica is down, "lately" is
-/// since then. `to_string` and `parse` carry it in a header. The text has a checksum and no
+/// Use `to_string` and `parse` to carry a token in a header. The text has a checksum and no
 /// signature: sign it if it passes through clients that you do not trust.
+///
+/// # Size
+///
+/// A token names only the writes that some replica may still lack. These are the writes of the last
+/// 15 s or, while a replica is down, the writes since its outage began. For each partition that the
+/// session depends on, the token takes 16 bytes (32 characters) for each replica at which such a
+/// write began. So a session that uses hundreds of keys in that time gets a token that is too large
+/// for a cookie.
 #[derive(Clone, Default, PartialEq, Eq, Hash, Debug)]
 pub struct Token {
     pub(crate) written: Vector,

@@ -20,6 +20,11 @@ use crate::versions::{Seen, Versions};
 ///
 /// Each request ends within the node's [time-out](crate::machine::Config::timeout). Dropping its
 /// future does not withdraw a write.
+///
+/// Where you can, send a request to a replica of its key, such as
+/// `members.layout().preference(key)[0]`. A node that is not a replica of the key must first pass a
+/// write to one replica, which costs one or two more round trips. The node waits for that replica
+/// even if the link to it is slow.
 #[derive(Clone)]
 pub struct Values {
     calls: Arc<dyn Calls<Replica>>,

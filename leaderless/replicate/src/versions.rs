@@ -24,6 +24,14 @@ pub struct Versions {
 /// The default has seen nothing. `to_string` and `parse` carry it through a form or a header. The
 /// text has a checksum and no signature. Sign it if it passes through clients that you do not
 /// trust: a forged context can discard writes to its key, and lengthen all contexts of a partition.
+///
+/// # Size
+///
+/// As text, a context takes 32 characters for each replica that has written a value of the key, or
+/// has recently written to the key's partition. After each restart, a replica takes a further entry
+/// of 32 characters. Beyond 100 entries, the context identifies only the present values of the key,
+/// and no longer the older values that they have replaced. A lagging replica may then show a
+/// replaced value to sessions and to writers, until it has caught up.
 #[derive(Clone, Default, PartialEq, Eq, Hash, Debug)]
 pub struct Seen {
     pub(crate) key_hash: u64,

@@ -54,6 +54,49 @@ use crate::request::{LockRequest, check_text};
 ///     Ok(())
 /// }
 /// ```
+///
+/// # Fairness
+///
+/// The tasks of one client get a lock in the order in which they asked for it. Only the first of
+/// these tasks is in the store's queue, so clients take turns. The order among clients depends on
+/// the store, and so does the clock by which a lease expires:
+///
+/// | store | order of waiting clients | clock |
+/// |---|---|---|
+/// | PostgreSQL | fair | the database's |
+/// | a replicated log | fair | ticks in the log |
+/// | a CASPaxos register | fair at similar latencies; waiters poll | a waiter's |
+/// | ZooKeeper | fair at similar latencies | the ensemble's |
+/// | Redis and RedLock | none | each server's |
+/// | `MemoryLocks` | fair | the one that you pass |
+/// | any other `Store` | fair at similar latencies | the store's if it has one, else a waiter's |
+///
+/// Some stores offer only a conditional write: a file, a register, `synod::store`, or your own.
+/// They keep all holders and waiters of a lock in one record, and the clients compete to write that
+/// record. While a client near the store keeps taking the lock, a distant client may never get into
+/// the queue. A client combines its requests into one write, but each grant needs a write of its
+/// own.
+///
+/// # Limits
+///
+/// A lock has at most 16,384 holders and waiting clients together. The time for a request grows in
+/// proportion to their number.
+///
+/// # Rare faults
+///
+/// - **The holder's machine is suspended, and its clock stops too.** After the machine resumes, the
+///   holder continues to work until its next renewal. Only the fence stops its writes.
+/// - **The first waiter dies.** The next waiter is delayed by the time-to-live that the dead waiter
+///   had asked for, but by at most 10 s. If the store has already granted the lock to the dead
+///   waiter, the next waiter gets the lock when that lease ends.
+/// - **The message that wakes a waiter is lost.** The waiter asks again by itself, at the latest
+///   after [`Config::poll_interval`].
+/// - **The store's clock jumps forward.** Leases end early. A holder gets `Lost::Revoked` at its
+///   next renewal, and until then only the fence stops its writes.
+/// - **The store's clock jumps back.** On a `synod_store::Store`, the lease of a dead holder lasts
+///   for one more time-to-live.
+/// - **A client's clock jumps forward.** The client reports its locks as lost. A lock may also
+///   become free before the time that its holder has set with `hold_at_least`.
 #[derive(Clone, Debug)]
 pub struct Locks<S = Linearizable> {
     pub(super) session: Arc<Session>,
@@ -216,15 +259,29 @@ impl<S: Strength> Locks<S> {
         Ok(all)
     }
 
-    /// Runs `work` unless it is running or has begun within the last `window`, on any client. Returns `None` in that case.
+    /// Runs `work`, unless any client is running it or has begun it within the last `window`.
+    /// Returns `None` in that case.
     ///
-    /// For a job that several machines start on a schedule, choose a window that is twice as long as their starts are apart,
-    /// and shorter than the period. It begins with the call. A run that fails or crashes is not
-    /// repeated within the window. After a crash the lock is free when the window ends, or a tenth of
-    /// the window (1 to 30 s) after the crash if that is later.
+    /// Use it for a job that several machines start on a schedule. The window begins with the call.
+    /// Make it at least twice the time between the earliest and the latest start, and shorter than
+    /// the period of the schedule.
     ///
-    /// While the servers fail, the call retries for half of the window, and at most for [`Config::outage_timeout`]. A
-    /// server that loses its data forgets the window, too.
+    /// A run that fails or crashes is not repeated within the window. After a crash the lock is
+    /// free when the window ends, or a tenth of the window (1 to 30 s) after the crash if that is
+    /// later. While the servers fail, the call retries for half of the window, and at most for
+    /// [`Config::outage_timeout`].
+    ///
+    /// In rare cases the job runs twice, or not at all:
+    ///
+    /// - If the store loses its data, it forgets that the lock is taken, so another machine can run
+    ///   the job again.
+    /// - If the store grants the lock but none of its answers reaches the machine that asked, the
+    ///   job does not run. The call returns an error on the machine that got the grant, and `None`
+    ///   on the others.
+    /// - On Redis, the setting `max_ttl` limits the length of a new lease. If the window is longer,
+    ///   the client extends the lease by renewing it. The client sends the first renewal when the
+    ///   job begins. If the process crashes before a majority of the Redis servers has answered a
+    ///   renewal, another machine can run the job again.
     ///
     /// # Errors
     ///

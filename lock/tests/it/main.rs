@@ -1,4 +1,5 @@
-//! Tests of the handles, in virtual time. The prefixes `l1` to `l9` name the rules in `docs/using/locks.md`.
+//! Tests of the handles, in virtual time. The prefixes `l1` to `l9` name the rules in the
+//! documentation of `synod_lock::client`.
 #![allow(clippy::unwrap_used, reason = "may panic")]
 
 mod cancellation;

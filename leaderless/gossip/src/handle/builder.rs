@@ -70,9 +70,18 @@ impl GossipBuilder {
         self
     }
 
-    /// Sets the address at which other nodes reach this one; port 0 stands for the bound port.
-    /// Default: the bound address, or for `0.0.0.0` and `[::]` that of the interface towards the
-    /// seeds.
+    /// Sets the address at which other nodes reach this one. Port 0 stands for the bound port. IPv6
+    /// addresses with a zone are not supported.
+    ///
+    /// By default, a node advertises the address to which it is bound. A node that is bound to
+    /// `0.0.0.0` or `[::]` advertises the address of the first of these interfaces that exists:
+    ///
+    /// 1. the interface that leads to a seed on another host;
+    /// 2. the interface of a default route;
+    /// 3. the loopback interface, if a seed is on loopback.
+    ///
+    /// If none of these interfaces exists, `start` fails. To choose the interface, `start` waits up
+    /// to 5 s for the host names of the seeds to resolve.
     pub const fn advertise(mut self, address: SocketAddr) -> Self {
         self.advertise = Some(address);
         self

@@ -75,6 +75,23 @@ impl ConfigBuilder {
 
     /// Sets the time between two probes, of which all other times are multiples. It must be more
     /// than twice the longest round trip, and should be equal on all nodes. Default: 1 s.
+    ///
+    /// The other times follow from it as below. A node is *alone* while it lists no other member.
+    ///
+    /// - A probe takes one interval.
+    /// - While a node has news, it passes the news to three members five times in each interval.
+    /// - The shortest time-out of a suspicion is 4 intervals with up to 8 members, 8.4 with 100,
+    ///   and 12 with 1,000. A crash is usually reported after this time-out plus 2 to 4 intervals.
+    /// - While only one node suspects a member, the time-out is 6 times the shortest. It shrinks as
+    ///   further nodes suspect the member.
+    /// - A node compares its list of members with another member's list every 10 intervals with
+    ///   fewer than 32 members, every 30 with 100, and every 60 with 1,000. In its first 30
+    ///   intervals after joining, it does so every 10 intervals. The other member sends its list
+    ///   only if the lists differ.
+    /// - A node tries to reach absent nodes every 5 intervals, or in each interval while it is
+    ///   alone.
+    /// - A node resolves the host names of its seeds again after one interval. That pause doubles
+    ///   up to 30 intervals, or up to 5 while the node is alone.
     pub const fn probe_interval(mut self, interval: Duration) -> Self {
         self.probe_interval = interval;
         self
