@@ -122,8 +122,8 @@ impl Config {
         }
     }
 
-    /// Returns a line for each entry that is ignored, or may not mean what it seems to. The caller
-    /// should show them.
+    /// Returns a warning for each setting that the server ignores, or that may not do what the
+    /// operator expects. Show these warnings to the operator.
     #[must_use]
     pub fn warnings(&self) -> &[String] {
         &self.warnings

@@ -126,18 +126,20 @@ impl Keeper {
         }
     }
 
-    /// Waits until the server has stopped, and its ports and its directory are free. A member that
-    /// still waited for its peers frees its directory and the port for them shortly afterwards.
+    /// Waits until the server has stopped, and its ports and its directory are free. If the server
+    /// was still waiting for its peers, it frees its directory and its port for peers shortly after
+    /// this call returns.
     ///
     /// # Errors
     ///
-    /// The reason, unless it was a [shutdown](Self::shutdown).
+    /// The failure that has stopped the server. There is no error after a
+    /// [shutdown](Self::shutdown).
     pub async fn stopped(&self) -> Result<(), Error> {
         self.outcome.clone().await
     }
 
     /// Stops the server. It closes all connections, so that their sessions move to other servers,
-    /// and a leader then hands over.
+    /// and a leader then hands its role to another server.
     ///
     /// # Errors
     ///

@@ -24,12 +24,14 @@ use crate::setup::{self, OWN_DIRECTORY};
 use crate::system;
 
 /// Fills the empty directory of a participant from a backup of `synod-ctl`, and returns a report
-/// for the operator. All participants need the same file, list and `name`. A further restore of the
-/// same file needs another `name`, so that its servers and those of the first refuse each other.
+/// for the operator. All participants need the same file, the same `server.` lines and the same
+/// `name`. If you restore the same file again, choose another `name`, so that the servers of the
+/// two restores refuse each other.
 ///
 /// # Errors
 ///
-/// The file is damaged or of another service, the server is an observer, or it has data.
+/// The file is damaged or belongs to another service, or this server is an observer or already has
+/// data.
 pub async fn restore(config: &Config, file: &Path, name: &str) -> Result<String, Error> {
     refuse_other_user(config)?;
     check(config)?;

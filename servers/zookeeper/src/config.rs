@@ -11,8 +11,8 @@ use crate::wire::ErrorCode;
 
 /// The settings of one [`Server`](crate::Server).
 ///
-/// Nodes may differ in them. A setting that affects the state is decided by the node that accepts
-/// the request, and travels in the entry.
+/// The servers of a cluster may have different settings. If a setting affects the replicated state,
+/// the server that accepts a request puts its own value into the log entry.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Config {
     pub(crate) min_session_timeout: Duration,
@@ -69,7 +69,7 @@ impl Config {
         entry::max_bytes(self.max_frame_bytes)
     }
 
-    /// Returns the caller that a connection from `address` is before any login.
+    /// Returns the identity of a connection from `address` that has not logged in.
     #[must_use]
     pub fn caller(&self, address: IpAddr) -> Caller {
         let caller = Caller::new(address);
@@ -80,7 +80,7 @@ impl Config {
         }
     }
 
-    /// Returns the caller that a password proves: the user of
+    /// Checks a password, and returns the identity that it proves: the user of
     /// [`super_digest`](ConfigBuilder::super_digest), or one of
     /// [`sasl_users`](ConfigBuilder::sasl_users). Returns `None` for any other login.
     #[must_use]
@@ -203,9 +203,11 @@ impl ConfigBuilder {
         self
     }
 
-    /// Sets how long an entry may take while the log has a leader, as on slow disks, before it is
-    /// overdue. This only extends the time that an entry has otherwise: a third of a session's
-    /// time-out, within the [`sync_limit`](Self::sync_limit). Default: zero.
+    /// Allows more time for a commit while the log has a leader, as slow disks need. Default: zero.
+    ///
+    /// An entry is *overdue* when it has waited for its commit for a third of a session's time-out,
+    /// or for four fifths of the [`sync_limit`](Self::sync_limit) if that is less. While the log
+    /// has a leader, the entry must also have waited for this time-out.
     pub const fn commit_timeout(mut self, timeout: Duration) -> Self {
         self.0.commit_timeout = timeout;
         self
@@ -214,9 +216,10 @@ impl ConfigBuilder {
     /// Sets how long a node that is cut off keeps its clients, as `syncLimit` does. It then
     /// closes their connections, and they resume their sessions elsewhere.
     ///
-    /// A node with sessions proposes an entry after a fifth of this time. The entry has the rest,
-    /// or the [`commit_timeout`](Self::commit_timeout) while the log has a leader. Both steps wait
-    /// for a tick. Default: no limit.
+    /// To notice that it is cut off, a node with sessions proposes an entry after a fifth of this
+    /// time. The log must commit that entry in the remaining time, which
+    /// [`commit_timeout`](Self::commit_timeout) can extend. Each step may be one tick late.
+    /// Default: no limit.
     pub const fn sync_limit(mut self, limit: Duration) -> Self {
         self.0.sync_limit = limit;
         self
@@ -228,8 +231,8 @@ impl ConfigBuilder {
         self
     }
 
-    /// Limits the connections of the node. It opens no session while it owns four times as many
-    /// sessions. Default: 65,536.
+    /// Limits the connections of the node. The limit on its sessions is four times this number.
+    /// Default: 65,536.
     pub const fn max_connections(mut self, limit: usize) -> Self {
         self.0.max_connections = limit;
         self
@@ -263,8 +266,9 @@ impl ConfigBuilder {
     }
 
     /// Limits the pending requests and the queued replies of one connection. The node takes no
-    /// request beyond the limit, or while the replies alone exceed a sixteenth. Events cannot wait,
-    /// so the node closes the connection if they exceed four times the limit. Default: 4 MiB.
+    /// request beyond the limit, or while the replies alone exceed a sixteenth of it. Watch events
+    /// cannot wait, so the node closes the connection if they exceed four times the limit. Default:
+    /// 4 MiB.
     pub const fn connection_buffer_bytes(mut self, limit: usize) -> Self {
         self.0.connection_buffer_bytes = limit;
         self
@@ -273,7 +277,10 @@ impl ConfigBuilder {
     /// Limits the input, pending requests, output and watches of all connections together, with the
     /// buffers of the driver. Large requests wait near the limit, and beyond it the node closes the
     /// connections that hold most. A limit below twice [`max_frame_bytes`](Self::max_frame_bytes)
-    /// is raised to that. Default: 256 MiB or eight frames, without the watches.
+    /// is raised to that. See [Memory](crate::Server#memory).
+    ///
+    /// Default: 256 MiB, or eight times `max_frame_bytes` if that is more. Watches do not count
+    /// against the default limit.
     pub const fn client_memory_bytes(mut self, limit: usize) -> Self {
         self.0.client_memory_bytes = limit;
         self.0.is_client_memory_chosen = true;
@@ -281,7 +288,8 @@ impl ConfigBuilder {
     }
 
     /// Limits the batches that the node has proposed and not yet applied. Further requests collect
-    /// in the next batch, as they do while that many MiB are in flight. Default: 2.
+    /// in the next batch. They also do so while the proposed batches hold `limit` MiB or more.
+    /// Default: 2.
     pub const fn batches_in_flight(mut self, limit: usize) -> Self {
         self.0.batches_in_flight = limit;
         self
@@ -307,6 +315,9 @@ impl ConfigBuilder {
     }
 
     /// Turns SASL DIGEST-MD5 on, and sets the name and the password of each user. Default: off.
+    ///
+    /// The user `super` matches every ACL of the scheme `sasl`. The server closes a connection
+    /// whose login fails, or that tries to log in by Kerberos.
     pub fn sasl_users(mut self, users: impl IntoIterator<Item = (String, String)>) -> Self {
         self.0.sasl_users = Some(sasl::Users(users.into_iter().collect()));
         self
@@ -333,8 +344,8 @@ impl ConfigBuilder {
         self
     }
 
-    /// Sets whether clients may ask for other members, as `reconfigEnabled` does. The driver must
-    /// then decide the [`reconfig_requests`](crate::Server::reconfig_requests). Default: no.
+    /// Sets whether clients may ask to change the members, as `reconfigEnabled` does. The driver
+    /// must then decide the [`reconfig_requests`](crate::Server::reconfig_requests). Default: no.
     pub const fn reconfig(mut self, is_allowed: bool) -> Self {
         self.0.allows_reconfig = is_allowed;
         self

@@ -2,8 +2,8 @@
 //!
 //! # Where to start
 //!
-//! - [`Server`] is the machine of one node, with the settings in a [`Config`].
-//! - [`Tree`] has the nodes. It takes writes in a [`Transaction`] of a [`Caller`].
+//! - [`Server`] is the logic of one server, with the settings in a [`Config`].
+//! - [`Tree`] holds the znodes. Each write has a [`Transaction`], which names its [`Caller`].
 //! - [`wire`] has the messages that clients and servers exchange.
 //! - [`files`] reads and writes ZooKeeper's snapshots and logs.
 //! - `ZooKeeperLocks` runs `synod-lock` on any ZooKeeper, with the feature `zookeeper-client`.

@@ -30,9 +30,9 @@ use leader::Leader;
 use proposer::Proposer;
 pub use report::{AcceptError, CloseReason, ConnectionInfo, Output, Statistics, Traffic};
 
-/// One node of a ZooKeeper, without sockets, log or clock.
+/// The logic of one ZooKeeper server, without sockets, log or clock.
 ///
-/// The driver connects it to these three:
+/// Your code, the *driver*, connects the server to these three:
 ///
 /// - **Sockets.** It calls [`accept`](Self::accept), then [`receive`](Self::receive) and
 ///   [`transmit`](Self::transmit) in turns, and [`disconnected`](Self::disconnected) if the client
@@ -41,6 +41,36 @@ pub use report::{AcceptError, CloseReason, ConnectionInfo, Output, Statistics, T
 ///   [`poll`](Self::poll) returns, and gives the committed entries of all nodes to
 ///   [`apply`](Self::apply).
 /// - **A monotonic clock.** It calls [`tick`](Self::tick) at the [`deadline`](Self::deadline).
+///
+/// # Memory
+///
+/// All connections share the memory that
+/// [`client_memory_bytes`](crate::ConfigBuilder::client_memory_bytes) allows. If you set that
+/// limit, watches count against it first. A watch takes about 60 bytes, and each watched path takes
+/// 220 bytes plus its length.
+///
+/// The remaining memory holds input, unanswered requests, and output that the sockets have not
+/// taken yet. The server acts on how much of it is in use:
+///
+/// - Below a half, the server keeps reading from a client that does not take its replies. Some
+///   clients, such as kazoo, read only after they have sent all their requests.
+/// - From three quarters on, large requests wait for their turn. A request is large if it needs
+///   more than 64 KiB together with its reply, or more than a 1,024th of the limit.
+/// - When all is in use, the server closes the connections that hold the most, until less than a
+///   half is in use. Their sessions stay. It does the same when a client has waited for memory for
+///   a quarter of its session's time-out.
+///
+/// A message that needs more than an eighth of the remaining memory may make the server close
+/// connections instead of delaying requests.
+///
+/// Requests also wait at the limits
+/// [`connection_buffer_bytes`](crate::ConfigBuilder::connection_buffer_bytes) and
+/// [`max_pending_bytes`](crate::ConfigBuilder::max_pending_bytes), which a single reply may exceed.
+/// If the server takes no request of a session for its whole time-out, the session expires.
+///
+/// The server cannot postpone a read if the same connection has sent a write after it, because the
+/// read must not see that write. So the server counts the estimated size of the reply in advance.
+/// If such replies exceed four times `connection_buffer_bytes`, it closes the connection.
 #[derive(Debug)]
 pub struct Server {
     config: Config,
@@ -90,7 +120,8 @@ impl Server {
     /// Gives a connection the identity `x509:subject`. Call it before the first
     /// [`receive`](Self::receive), if TLS has verified the client's certificate.
     ///
-    /// `subject` has the form of RFC 2253. One of more than 1,024 bytes closes the connection.
+    /// `subject` has the form of RFC 2253. A subject of more than 1,024 bytes closes the
+    /// connection.
     pub fn identify(&mut self, id: ConnectionId, subject: &str) {
         self.connections.update(id, |connection, _| {
             connection.identify(subject, &self.config)
@@ -253,11 +284,12 @@ impl Server {
         self.proposer.failed(now);
     }
 
-    /// Tells the server that it has applied every entry that was committed at the time `at`, as a
-    /// linearizable read proves that began then.
+    /// Tells the server that it has applied every entry that was committed at the time `at`, which
+    /// you can prove with a linearizable read that began at that time.
     ///
-    /// This is optional. Without it, the time that an entry waits for slow disks is lost from the
-    /// third of a time-out for which the entry allows the node to answer a session.
+    /// This call is optional, and helps on slow disks. Each committed entry of this server lets it
+    /// answer a session for a third of the session's time-out. Without this call, that period
+    /// counts from the proposal of the entry, so a slow commit uses up a part of it.
     pub fn caught_up(&mut self, at: Instant) {
         self.proposer.uncommitted_at = self.proposer.uncommitted_at.max(at);
     }
@@ -358,19 +390,24 @@ impl Server {
             .or_else(|| self.connections.poll())
     }
 
-    /// Returns whether the node has caught up with the log, and has no entry that is overdue.
+    /// Returns whether the server has caught up with the log, and none of the entries that it has
+    /// proposed is [overdue](crate::ConfigBuilder::commit_timeout).
     #[must_use]
     pub fn is_serving(&self, now: Instant) -> bool {
         let timeout = self.config.min_session_timeout;
         self.proposer.origin().is_some() && !self.proposer.is_overdue(timeout, now)
     }
 
-    /// Returns whether the node has the [read-only mode](crate::ConfigBuilder::read_only_mode), and
-    /// an entry that is overdue.
+    /// Returns whether the server is read-only now. With
+    /// [`read_only_mode`](crate::ConfigBuilder::read_only_mode), a server becomes read-only when an
+    /// entry that it has proposed is [overdue](crate::ConfigBuilder::commit_timeout) for a session
+    /// with the shortest allowed time-out.
     ///
-    /// A client that accepts stale reads then gets a session that only this node knows. Its writes
-    /// and syncs get [`NotReadOnly`](crate::wire::ErrorCode::NotReadOnly), and its connection
-    /// closes when the node applies an entry of its own again.
+    /// A client that accepts stale reads then gets a session that only this server knows. Its
+    /// writes and syncs get [`NotReadOnly`](crate::wire::ErrorCode::NotReadOnly), and its
+    /// connection closes when the server applies an entry of its own again. A read-only server
+    /// resumes no ordinary session, and refuses a client that has seen a later zxid than the server
+    /// has.
     #[must_use]
     pub fn is_read_only(&self, now: Instant) -> bool {
         handshake::is_read_only(&self.proposer, &self.config, now)

@@ -169,11 +169,14 @@ impl State {
     /// Zxids count transactions: writes, also failed ones, and the opening and the end of sessions.
     /// They have no epoch, and do not roll over.
     ///
-    /// If the log skips 2²⁰ or more indexes, as after the restore of a backup, zxids skip as many.
-    /// They keep growing if that gap exceeds the transactions after the backup, of which one entry
-    /// may have thousands. synod's default gap of 10¹² covers 115 days at 100,000 a second.
-    /// It does not order two restores: if the backup predates an earlier restore, set a gap that
-    /// leads beyond the last zxid since then.
+    /// The restore of a backup leaves a gap in the indexes of the log. If that gap is 2²⁰ or more,
+    /// the zxids skip ahead by the same number. They stay above all earlier zxids if the gap
+    /// exceeds the number of transactions since the backup. One log entry may hold thousands of
+    /// transactions. synod's default gap of 10¹² covers 115 days at 100,000 transactions a second.
+    ///
+    /// If the cluster was restored once already and your backup is older than that restore, the
+    /// default gap is not enough. Choose a gap that leads beyond the last zxid that the cluster has
+    /// served. Otherwise zxids go back, and so do the fencing tokens that are made from them.
     #[must_use]
     pub const fn zxid(&self) -> Zxid {
         self.zxid

@@ -50,6 +50,9 @@ pub use write::Transaction;
 /// A request takes logarithmic time for each name in its path, and linear time in the node's data,
 /// its ACL and the children that it lists. A clone takes constant time, and later writes do not
 /// affect it.
+///
+/// A setACL copies the node's data. The end of a session deletes all its ephemeral nodes in one
+/// step. Nodes with equal ACLs share one list in memory.
 #[derive(Clone)]
 pub struct Tree {
     nodes: Nodes,
@@ -92,8 +95,8 @@ impl Tree {
     /// If a write fails, its part has the error. Earlier parts have [`ErrorCode::RolledBack`], and
     /// later parts [`ErrorCode::RuntimeInconsistency`].
     ///
-    /// The create of a quota's `zookeeper_stats` counts a whole subtree. So a second one in the
-    /// same multi gets [`ErrorCode::BadArguments`].
+    /// Creating the node `zookeeper_stats` of a quota visits a whole subtree. To bound that work, a
+    /// second such create in the same multi gets [`ErrorCode::BadArguments`].
     pub fn multi(
         &mut self,
         writes: &[Write],
@@ -293,8 +296,9 @@ impl Tree {
             .sum()
     }
 
-    /// Captures the tree in constant time. The chunks are encoded when they are read, on any
-    /// thread and beside later writes. Equal trees give equal bytes.
+    /// Captures the tree in constant time. The chunks are encoded when they are read, which any
+    /// thread may do while writes continue. Each chunk has about 64 KiB and a checksum. Equal trees
+    /// give equal bytes.
     #[must_use]
     pub fn snapshot(&self) -> Chunks {
         Chunks::new(snapshot::Encoder::new(self.nodes.root.clone()).map(Ok))

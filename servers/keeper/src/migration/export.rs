@@ -42,7 +42,8 @@ struct Candidacy {
 }
 
 /// Writes the state of a stopped server as the data of ZooKeeper, and returns a report for the
-/// operator. Earlier files of ZooKeeper are moved aside, and our own data stays. This blocks.
+/// operator. Earlier files of ZooKeeper are moved aside, and the data of `synod-keeper` stays. This
+/// blocks.
 ///
 /// # Errors
 ///

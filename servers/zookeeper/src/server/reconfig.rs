@@ -27,9 +27,24 @@ pub(super) enum Stage {
 }
 
 impl Server {
-    /// Returns the requests for other members that wait for
+    /// Returns the `reconfig` requests of clients that wait for
     /// [`accept_reconfig`](Self::accept_reconfig) or [`refuse_reconfig`](Self::refuse_reconfig).
-    /// Call it regularly: a connection answers nothing while it waits, not even pings.
+    /// Call it regularly: a connection answers nothing while it waits, not even pings. Its session
+    /// does not expire meanwhile.
+    ///
+    /// The server stores the list of members in `/zookeeper/config`, but only the driver interprets
+    /// the lines of that list. A request takes these steps:
+    ///
+    /// 1. The server checks the version in the request and the ACL of `/zookeeper/config`, which at
+    ///    first lets only a super user write.
+    /// 2. The driver finds the request here. It calls `refuse_reconfig`, or `accept_reconfig` with
+    ///    the new list.
+    /// 3. The server proposes the new list to the log. If another list is committed first, the
+    ///    client gets `ReconfigInProgress`.
+    /// 4. The driver changes the members of the log, and calls
+    ///    [`members_followed`](Self::members_followed). The client then gets its reply.
+    ///
+    /// To set a list without a request, call [`publish_members`](Self::publish_members).
     #[must_use]
     pub fn reconfig_requests(&self) -> Vec<Reconfig> {
         let stages = self.connections.reconfigs.values();
