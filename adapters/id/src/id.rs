@@ -28,6 +28,16 @@ use crate::text::{self, InvalidId};
 /// assert_eq!(i64::from(id), 1_000_000);
 /// # Ok::<(), synod_id::InvalidId>(())
 /// ```
+///
+/// The default is base 32 and not base 62, because a column that ignores case could treat two texts
+/// of base 62 as one key.
+///
+/// # Columns
+///
+/// With the feature `tokio-postgres` or `sqlx`, an id maps to the SQL type `BIGINT`. Every id fits:
+/// a layout has at most 63 bits, and a generator that runs out of ids fails instead of wrapping.
+/// Reading a negative number or a `NUMERIC` is an error. With sqlx, bind an array of ids as a
+/// `Vec<i64>`.
 pub struct Id<K = ()>(u64, PhantomData<fn() -> K>);
 
 /// The kind of thing that an [`Id`] names. Ids of different kinds have different types and different texts.

@@ -18,6 +18,17 @@ const EPOCH: u64 = 1_735_689_600_000;
 /// | [`TWITTER`](Self::TWITTER) | 41 + 10 + 12 = 63 | 1 ms | 1,024 | 4,096,000 | 2010 | 2080 |
 ///
 /// [`layout!`](crate::layout!) makes your own.
+///
+/// # Sharding by id
+///
+/// A *tick* is the unit of the time in an id. The low bits of the sequence number do not restart
+/// with each tick, so `id % 16` spreads the ids of a generator evenly at any rate. This works for
+/// up to a sixteenth as many shards as a tick has ids: 16 with `JAVASCRIPT`, 128 with `BIGINT` and
+/// 256 with `TWITTER`. In exchange, the first tick of a burst skips some sequence numbers. The
+/// following ticks use all of them.
+///
+/// Each generator begins with the sequence number 0. If your processes take only a few ids each,
+/// choose the shard by a hash of the id.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Layout {
     fields: Fields,

@@ -5,7 +5,7 @@
 //! - [`Seats::take`] returns a [`Snowflake`] generator for a [`Layout`], and its [`Refills`].
 //! - [`Segments::take`] returns a [`Counter`].
 //! - Both reserve their ids in a [`Store`], and implement [`IdSource`].
-//! - [`Generator`] is the plain value for `no_std`.
+//! - [`Generator`] makes Snowflake ids without a clock or I/O, also in `no_std`.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 #![no_std]
 #![warn(clippy::std_instead_of_alloc, clippy::std_instead_of_core)]

@@ -67,6 +67,10 @@ use crate::quota::{InvalidQuota, Quota};
 /// A key that feeds more than 256 bytes to a hasher is kept as its hash alone, and so is each key
 /// under [`Policy::hash_covers_eq`]. The hash has 64 bits and a random seed. Such keys share an
 /// entry if they feed it the same bytes, and otherwise with a chance of `max_keys` in 2^64.
+///
+/// A `KeyedLimiter` always treats integers and addresses in this way. The hash function is
+/// `foldhash`. An attacker who recovers its seed can use up the quota of any key that is
+/// kept as a hash.
 pub struct Keyed<K: Key + ?Sized> {
     rules: Rules<K>,
     hasher: RandomState,

@@ -3,7 +3,7 @@
 //! # Where to start
 //!
 //! - A [`Quota`] describes a rate. [`Limiter`] enforces one rate, and [`KeyedLimiter`] one for each
-//!   client. [`Bucket`] and [`Keyed`] are their plain values.
+//!   client. [`Bucket`] and [`Keyed`] do the same with the time as an argument.
 //! - [`distributed`] shares a limit among processes.
 //! - [`breaker`], [`retry`], [`deadline`] and [`concurrency`] protect the calls to a dependency.
 #![cfg_attr(docsrs, feature(doc_cfg))]

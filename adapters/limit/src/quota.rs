@@ -77,6 +77,10 @@ pub(crate) use pace::Pace;
 /// assert!(until_midnight <= Duration::from_hours(24));
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
+///
+/// # Limits
+///
+/// A period must be between 1 ms and 366 days, and a count at most 2^32 - 1.
 #[derive(Clone, Copy, PartialEq, Eq)]
 #[must_use]
 pub struct Quota {

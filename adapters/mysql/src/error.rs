@@ -9,6 +9,15 @@ pub(crate) type Result<T, E = TableError> = core::result::Result<T, E>;
 
 /// The error of an outbox, an inbox or a barrier. Roll the transaction back: after most errors the
 /// server would commit the rest of it.
+///
+/// # Deadlocks
+///
+/// A deadlock undoes the whole transaction, and the server then commits each later statement by
+/// itself. The calls of this crate refuse to run in that state. With `autocommit = 0` they cannot
+/// detect it, because the server begins another transaction.
+///
+/// Concurrent calls of `Inbox::record` or `Barrier::enter` for the same id can deadlock after the
+/// first caller has rolled back. The effect still happens at most once.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum TableError {

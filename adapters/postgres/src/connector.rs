@@ -46,6 +46,11 @@ type Slot = Arc<Mutex<State>>;
 ///
 /// The connection runs on the tokio runtime of that statement. For locks this is the runtime of
 /// [`Renewals`](synod_lock::Renewals), so `on_own_thread` makes them independent of the application's executor.
+///
+/// The connector replaces a lost connection after 3 s of silence. If a connection has been idle for
+/// 3 s, the connector checks before the next statement that the server still accepts writes. It
+/// cancels a statement only after it has closed the connection, so a cancelled commit that was
+/// waiting for a synchronous standby is never reported as a success.
 pub struct Connector<T> {
     settings: Settings<T>,
     /// The connection of this value while it listens. A new channel replaces it, so it is not shared.

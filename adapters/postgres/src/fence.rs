@@ -10,6 +10,26 @@ use crate::tables::LockTables;
 const STALE: &str = "SY001";
 
 /// The check of a [`Fence`] from any store, for data in PostgreSQL.
+///
+/// - **Check first, and outside of savepoints.** A rollback to a savepoint undoes the check. A
+///   holder that hangs before its check keeps the rows that it has already locked.
+/// - **Take all locks of one name from the same store.** The check treats the greater token as the
+///   later holder, even if that token comes from another store, or if a `BestEffort` store has
+///   issued its tokens out of order. Tokens must be below 2^63.
+/// - **The checked transactions of one lock run one at a time.** This includes the transactions of
+///   a single holder, of shared holders, and of the holders of a semaphore's permits. Each waits
+///   for at most `lock_timeout` (60 s if unset). A transaction whose fence is not exclusive may be
+///   idle for at most `idle_in_transaction_session_timeout` (30 s if unset).
+/// - **Terminating an earlier holder can hit another transaction.** If the holder's transaction
+///   ends just as the check terminates its session, the next transaction of that session fails
+///   instead. In a pool, that transaction may belong to another client.
+///
+/// Programs in other languages check a token with this statement, which refuses a stale token with
+/// SQLSTATE `SY001`:
+///
+/// ```sql
+/// SELECT synod_fences(convert_to('nightly-report', 'UTF8'), token, is_exclusive)
+/// ```
 #[async_trait]
 pub trait FenceExt: Sync {
     /// Admits the transaction by the rule of [`HighWater::admit`](synod_lock::HighWater::admit). No other transaction passes

@@ -37,6 +37,10 @@ const AMBIGUOUS: &str = "the default search_path leads roles to different tables
 
 /// A [`Store`] in a table, for [`synod_lock::open`] and ids, or from `XaLogTable`. Leases expire by the clock
 /// of the database.
+///
+/// The database may have any encoding, collation and default isolation level. Settings that change
+/// how text is read or shown also have no effect on the store, such as
+/// `standard_conforming_strings`, `array_nulls` and `DateStyle`.
 #[derive(Clone)]
 pub struct PostgresLocks<D, S = Linearizable> {
     database: D,

@@ -16,8 +16,9 @@ pub(crate) const NAMESAKES: &str = include_str!("locks/namesakes.sql");
 
 /// The tables of locks and of fences. Default: `synod_locks` and `synod_fences` on the `search_path`.
 ///
-/// The default `search_path` can lead roles to different tables of one name. On a path that begins
-/// as it does, only the oldest of these tables grants locks.
+/// With the default `search_path`, `"$user", public`, two roles can reach different tables of the
+/// same name by mistake. So if the path begins with these two entries, only the oldest of these
+/// tables grants locks.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct LockTables {
     /// The name of the table of locks, without quotes.
@@ -36,6 +37,10 @@ pub struct InvalidTable {
 
 impl LockTables {
     /// Names the tables, each as `table` or `schema.table`. Both parts will be quoted, so case matters.
+    ///
+    /// Keep the name of the table of locks within 56 bytes. A longer name leaves no room for the
+    /// suffixes of the objects that the stored procedure needs. Clients then use reads and
+    /// conditional writes instead, which is slower and less fair.
     ///
     /// # Errors
     ///

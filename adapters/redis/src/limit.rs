@@ -44,6 +44,20 @@ const ONE_NODE: &str = "this connection reaches only one node of a Cluster: use 
 ///
 /// Set `maxmemory`, since it is the only bound on keys. Under the policy `noeviction`, a full server fails each grant, and the
 /// limiter's policy for outages decides. Under other policies, an evicted client gets a new burst.
+///
+/// # Failovers and Clusters
+///
+/// During a failover, the limiter's `Outage` decides. Afterwards, the limiter has forgotten the
+/// grants that had not reached the promoted replica.
+///
+/// In a Cluster, the keys spread over all nodes, unless the prefix has a hash tag. A plain
+/// `redis://` URL of one node also works, because the store asks the server once whether it is in a
+/// Cluster.
+///
+/// If one node of a Cluster fails, `Outage` decides for the keys on that node. It decides for all
+/// keys only if three requests in a row fail, and no request has succeeded within the limiter's
+/// time-out. The limiter then sends one request a second to Redis, for any key, and returns to
+/// normal when such a request reaches a live node.
 #[derive(Clone, Debug)]
 pub struct RedisLimits {
     connection: Arc<dyn Connection>,

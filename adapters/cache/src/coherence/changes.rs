@@ -21,6 +21,15 @@ pub struct Version {
 }
 
 /// The answer of a source to the question which keys have changed after a version.
+///
+/// # A change log in SQL
+///
+/// On PostgreSQL, use `ChangeLog` of `synod-postgres`. In another database, create a table of
+/// numbers and keys, and one row that holds the [`Version`].
+///
+/// - For each key that a transaction changes, it adds 1 to the number in that row, and inserts the
+///   key with the new number. Do not use a sequence, because its numbers commit out of order.
+/// - To answer a node, read the row and the keys in one snapshot.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Changes<K> {
     /// The version of the source now. It includes every write that was committed before the question.

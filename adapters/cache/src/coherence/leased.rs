@@ -28,6 +28,9 @@ use crate::planted::planted;
 ///
 /// After [`write`](Self::write) has returned `Ok`, each read that begins on any node returns that write or a later one.
 /// This holds if loaders see every committed write, and the lock store ends no lease early.
+///
+/// Each read takes the mutex of the lock client. To serve more readers or writers, divide the keys
+/// among several caches, each with its own name and its own lock client.
 pub struct Leased<K, V, C, S = Linearizable> {
     owner: Arc<Owner<K, V, C, Held<S>>>,
     writer: Acquire<S>,

@@ -52,6 +52,8 @@ impl<K, V> Builder<K, V, Concurrent> {
     ///
     /// Default, on every machine: as many as have a capacity of 1,024 each, up to 64, or up to 8 with a weigher.
     /// So an entry may weigh a tenth of the capacity.
+    ///
+    /// A part that is full evicts entries even if other parts have room.
     pub const fn shards(mut self, shards: usize) -> Self {
         self.form.shards = Some(shards);
         self

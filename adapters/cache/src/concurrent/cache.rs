@@ -35,6 +35,18 @@ use crate::stats::{Cause, Stats};
 /// and must not panic or use the cache. Loaders, weighers and listeners may do both.
 ///
 /// `C` is the clock: a [`Clock`] for the methods that are `async`, and any [`TimeSource`] for the others.
+///
+/// # Limits of loads
+///
+/// - If a loaded value is too heavy for the cache, the callers get it, but the cache does not store
+///   it.
+/// - The age of a value counts from the beginning of its load. If a load takes longer than the
+///   time-to-live, its caller gets the value, but the cache does not store it.
+/// - While [`max_loads`](crate::Builder::max_loads) loads are running, a miss that needs another
+///   load fails with [`LoadError::Busy`].
+/// - If loaders derive their values from other entries of this cache, invalidate with
+///   [`invalidate_all`](Self::invalidate_all). `invalidate_keys` and `invalidate_if` are not
+///   atomic, so a loader could read an entry that they are about to remove.
 pub struct Cache<K, V, C> {
     pub(super) state: Arc<State<K, V, C>>,
 }

@@ -27,6 +27,10 @@ const RESERVATION: RangeInclusive<Duration> = Duration::from_secs(3)..=Duration:
 const MAX_LABEL_BYTES: usize = 200;
 
 /// The worker numbers in a store. A *seat* is a worker number with a reservation.
+///
+/// For each worker number, the store keeps at most eight intervals of time that have been used.
+/// Intervals that are less than an hour apart are merged, and so are the two nearest ones if there
+/// would be nine. No generator gets the times between merged intervals.
 #[derive(Clone)]
 pub struct Seats(Settings);
 
@@ -64,6 +68,9 @@ impl Seats {
 
     /// Uses this worker number instead of a free one. If it is still reserved, as after a crash, the ids continue from the end of
     /// that reservation without waiting.
+    ///
+    /// If the process crashes repeatedly, less than 2 s apart, each crash moves the times in its
+    /// ids ahead by up to 2 s.
     #[must_use]
     pub const fn worker(mut self, worker: Worker) -> Self {
         self.0.worker = Some(worker);
@@ -90,6 +97,8 @@ impl Seats {
     /// with this store and name. A name has 1 to 200 of `a` to `z`, `0` to `9` and `-_.:/`, and keeps its first layout.
     ///
     /// If the future is dropped, a worker number may stay taken for the length of a reservation.
+    ///
+    /// The call tries at most 1,024 worker numbers, and reads the store once for each.
     ///
     /// # Errors
     ///

@@ -20,6 +20,23 @@ use crate::time::UnixTime;
 /// A [`Generator`] with a clock and a seat, from [`Seats::take`](crate::Seats::take).
 ///
 /// Clones share one sequence: an id is greater than every id that any clone had returned before the call.
+///
+/// # Wrong clocks and pauses
+///
+/// None of these events makes an id repeat.
+///
+/// - **The clock steps back.** The generator continues from its last id at the full rate. The times
+///   in its ids stay ahead of the clock until the clock catches up, or the generator takes a new
+///   seat.
+/// - **The clock steps forward, or the process pauses.** If the clock is then beyond the
+///   reservation, `next` fails until one refill is stored. The generator changes its worker number
+///   if another process has taken that number meanwhile.
+/// - **The process restarts with a clock that has stepped back.** With a fixed worker number and a
+///   step of up to an hour, the ids continue after the last reservation. Otherwise they may be less
+///   than earlier ids. `Seats::take` reports the incident `clock_behind` if the stored time of a
+///   worker number is ahead of the clock by at least twice the length of a reservation.
+/// - **The clock is years ahead.** The ids contain that wrong time. The generator blocks only the
+///   times that it has reserved, so a process with a correct clock can still use the worker number.
 #[derive(Clone)]
 pub struct Snowflake(Arc<Shared>);
 

@@ -25,6 +25,26 @@ const SAVEPOINT_MISSING: u16 = 1305;
 /// one prepared statement.
 ///
 /// After an error or a dropped call, it rolls back, refuses further statements and votes no.
+///
+/// # Votes
+///
+/// A branch votes no if it has written to a table that cannot roll back, and that write remains. It
+/// also votes no if it has only read a crash-safe Aria table, because the server does not tell that
+/// read from a write, or if a stored routine has created a temporary table. The vote does not
+/// detect an engine that rolls back but has no XA, such as FederatedX. Only `check` finds such
+/// tables, and only in the connection's database.
+///
+/// A branch votes read-only if none of its statements begins with `INSERT`, `UPDATE`, `DELETE` or
+/// `REPLACE`, and the server's counters show no write by a routine. MySQL also counts the writes to
+/// its internal temporary tables, so a branch whose queries need such a table is prepared.
+///
+/// # MariaDB
+///
+/// With the binary log, a branch is prepared even if it is the only one of its transaction.
+/// Otherwise a crash could turn an acknowledged `ONE PHASE` commit into a prepared branch.
+///
+/// MariaDB does not flush a rollback to disk. After a crash, the branch may be prepared again, and
+/// recovery rolls it back again.
 pub struct MySqlBranch {
     sessions: Arc<Sessions>,
     xid: Xid,

@@ -31,6 +31,30 @@ const COUNTER_IS_LOCKED: &str = "a branch holds the row of this receipt in synod
 
 /// A MySQL or MariaDB server as a resource manager. Clones share their connections. See the
 /// [crate] for its rules.
+///
+/// # Connections
+///
+/// Each open branch has a connection of its own, on which it is committed or rolled back. Recovery
+/// and `KILL` statements share one further connection. That connection stays open, so both still
+/// work when the server has reached its limit of connections.
+///
+/// After a branch has ended, its connection is kept for 30 s for later branches, unless the branch
+/// has sent `SET`. This crate never resets a connection as a pool would, because after a reset
+/// MariaDB acknowledges the commit of a prepared branch without committing it. User locks are
+/// released, but the next branch inherits prepared statements, `LAST_INSERT_ID()`, variables
+/// assigned by `:=` or `INTO`, and the settings and temporary tables of stored routines.
+///
+/// # Time-outs
+///
+/// If a process dies or hangs, the server itself ends its unprepared branches. For this, the crate
+/// sets the following variables of each session to 2 s more than the manager's
+/// `transaction_timeout`, unless they are lower already:
+///
+/// | limit | MySQL | MariaDB |
+/// |---|---|---|
+/// | idle time | `wait_timeout` | `idle_transaction_timeout` |
+/// | wait for a lock | `innodb_lock_wait_timeout`, `lock_wait_timeout` | the same |
+/// | time of a statement | `max_execution_time`, only for `SELECT` | `max_statement_time` |
 #[derive(Clone)]
 pub struct MySqlXa {
     sessions: Arc<Sessions>,

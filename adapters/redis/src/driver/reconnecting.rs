@@ -24,10 +24,10 @@ const MAX_REDIRECTS: usize = 3;
 /// them within each tokio runtime, but each client of locks has its own. The runtime needs timers.
 /// Dropping a command does not affect other commands.
 ///
-/// It sends `PING` every second while it has commands or a subscription, and is silent otherwise. It
-/// connects again after an error of the socket, after 2 s without a reply, after a rest of 25 s, and
-/// if the server is not the primary or asks for a login. The pause between attempts grows to 500 ms,
-/// and is 2 s if the server reports an outage.
+/// It sends `PING` every second while it has commands, or while its client holds or awaits a lock,
+/// and is silent otherwise. It connects again after an error of the socket, after 2 s without a
+/// reply, after a rest of 25 s, and if the server is not the primary or asks for a login. The pause
+/// between attempts grows to 500 ms, and is 2 s if the server reports an outage.
 ///
 /// ```no_run
 /// use synod_redis::{RedisLimits, RedisLocks, driver::Reconnecting};
@@ -38,6 +38,23 @@ const MAX_REDIRECTS: usize = 3;
 /// let limits = RedisLimits::new(redis);
 /// # Ok::<(), synod_redis::InvalidSetting>(())
 /// ```
+///
+/// # Sentinels
+///
+/// While the client is in use, it asks all Sentinels for the primary every second. It follows the
+/// server that a majority names, or else the live primary with the most votes. After an idle
+/// period, it asks the Sentinels before its first command, and waits up to 500 ms for their
+/// answers.
+///
+/// # Redis Cluster
+///
+/// While the client is in use, it reads the slots and replicas from the known nodes at least every
+/// 10 s, and follows redirections.
+///
+/// # Idle clients of locks
+///
+/// A client that has no commands, holds no lock and waits for none sends no `PING`. It stays
+/// subscribed, and subscribes again if the server closes that connection.
 #[derive(Clone)]
 pub struct Reconnecting {
     address: String,

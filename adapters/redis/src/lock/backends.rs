@@ -16,11 +16,44 @@ use crate::connection::Connection;
 use crate::driver::urls;
 use crate::error::InvalidSetting;
 
-/// The locks on one Redis server.
+/// The locks on one Redis server, on the primary of Sentinels, or in a Cluster.
+///
+/// # Waiting clients
+///
+/// A release wakes one waiter. If that waiter has no subscription, it has 500 ms to ask for the
+/// lock. A waiter that is connected but paused delays the other waiters for up to 10 s.
+///
+/// # Detection of restarts
+///
+/// On a busy server, the lock script reads the `run_id`, the role and the `maxmemory-policy` from
+/// `INFO` every 100 ms. In each call, the script also checks a memory address that the operating
+/// system chooses at random for each Redis process. A virtual machine that is restored with its
+/// memory keeps both the `run_id` and that address, so it starts no [quarantine](crate#quarantine).
+///
+/// # Servers without `INFO`
+///
+/// If scripts cannot call `INFO`, each client reports the incident `no_info` once, and these limits
+/// apply:
+///
+/// - The client checks the eviction policy only once. If the client cannot call `INFO` either, you
+///   must check the policy yourself.
+/// - Only the memory address identifies the server. A restart from a dump or a promotion starts no
+///   quarantine if the address stays the same. The chance of that is about one in 500,000, unless
+///   the system does not randomise addresses. `SCRIPT FLUSH` may start a needless quarantine.
+/// - A primary that is cut off stops only if you set `min-replicas-to-write` and
+///   `min-replicas-max-lag 2`.
+/// - If the system does not randomise addresses, a [`RedLock`] mistakes identical servers for one
+///   server, and refuses them.
+/// - A primary that is demoted and promoted again can lose leases without starting a quarantine, so
+///   a lock can have two holders. The quarantine does start if the server has meanwhile replicated
+///   a call of the lock script from the other primary.
 #[derive(Debug)]
 pub struct RedisLocks(RedLock);
 
 /// The locks on a majority of independent Redis servers.
+///
+/// A release wakes one waiter on each server. The notes of [`RedisLocks`] on restarts and on `INFO`
+/// apply to each server.
 #[derive(Debug)]
 pub struct RedLock {
     connections: Vec<Arc<dyn Connection>>,

@@ -5,6 +5,28 @@ use core::time::Duration;
 use crate::error::InvalidSetting;
 
 /// The settings of locks on Redis. All clients of a lock must use the same.
+///
+/// # Two holders after a failover
+///
+/// By default, a primary [stops granting locks](crate#failovers) when its replicas fall silent. A
+/// lock can still have two holders in these cases:
+///
+/// - You promote a replica by hand, and clients keep using the old primary. The replica closes its
+///   connection as it does at a restart, so the old primary continues. A firewall that resets
+///   connections has the same effect.
+/// - A primary is cut off, and gets no request for a lock until the connections of its replicas
+///   have timed out, which takes 60 s by default. Afterwards, Redis cannot tell that time-out from
+///   a restart of the replicas. A holder whose time-to-live is 30 s sends a request every 10 s.
+/// - The primary is cut off together with half of its replicas, or restarts while it is cut off.
+/// - The Sentinels forget a failover.
+///
+/// If the URL lists three or more Sentinels, the first three cases arise only while the old primary
+/// still hears another replica.
+///
+/// [`refuse_lone_primary`](Self::refuse_lone_primary) prevents the first two cases. With
+/// [`allow_lone_primary`](Self::allow_lone_primary) or
+/// [`without_quarantine`](Self::without_quarantine), the replicas never make a primary stop.
+/// Clients then use the live primary that the most Sentinels name, as limiters do.
 #[derive(Clone, PartialEq, Eq, Debug)]
 #[must_use]
 pub struct LockSettings {
@@ -24,6 +46,10 @@ pub(super) enum LonePrimary {
 
 impl LockSettings {
     /// Sets the beginning of all keys and channels. Default: `synod:`.
+    ///
+    /// In a Cluster, the keys of all locks must be in one hash slot. With a `redis+cluster://` URL,
+    /// the client therefore turns the prefix into a hash tag unless it contains one, as in
+    /// `{synod:}lock:NAME`. If you connect to a Cluster in another way, set such a prefix yourself.
     pub fn prefix(mut self, prefix: &str) -> Self {
         prefix.clone_into(&mut self.prefix);
         self
@@ -31,6 +57,23 @@ impl LockSettings {
 
     /// Sets the longest time-to-live. A server that is new, has restarted or has lost its data is in quarantine for this long:
     /// it grants nothing until the leases that it may have forgotten are over. Default: 30 s.
+    ///
+    /// The window of `Locks::once` may be longer than `max_ttl`.
+    ///
+    /// # Start of the quarantine
+    ///
+    /// The quarantine normally counts from the first contact of any client with the server. Running
+    /// clients reconnect within about a second. An idle client notices only a connection that was
+    /// closed, so after the loss of a host the quarantine may count from the next request.
+    ///
+    /// It counts from the start of the server instead if the first client is new to that address,
+    /// and `INFO` shows a standalone server that has run no lock script and was never promoted. The
+    /// quarantine can then be too short in these cases:
+    ///
+    /// - The server was started while the server that it replaces still granted locks.
+    /// - The clock has stepped forward since the start. Redis measures its uptime by the wall
+    ///   clock.
+    /// - Before Redis 7, `CONFIG RESETSTAT` has made a flushed server look unused.
     pub const fn max_ttl(mut self, max_ttl: Duration) -> Self {
         self.max_ttl = Some(max_ttl);
         self
@@ -60,6 +103,10 @@ impl LockSettings {
     /// Refuses a primary without [a majority](crate#failovers) of its Sentinels or replicas, however
     /// they have left. A replica that is promoted by hand then gives no lock two holders, but a
     /// restart of the only replica ends all locks. This replaces `allow_lone_primary`.
+    ///
+    /// The primary must be named by a majority of three or more Sentinels, or else hear half of all
+    /// replicas that lock requests have ever seen on it. After you remove replicas, run `HDEL
+    /// synod:server replicas` on the primary. The setting has no effect in a Cluster.
     pub const fn refuse_lone_primary(mut self) -> Self {
         self.lone_primary = LonePrimary::Refused;
         self
