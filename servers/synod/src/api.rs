@@ -29,7 +29,29 @@ pub trait Api: Sized + 'static {
     /// [version of the cluster](Context::version) follows once all members have the release.
     const VERSION: u32 = 0;
 
-    /// Returns the first version that knows a command. Servers refuse the command until the cluster has that version.
+    /// Returns the lowest version that a command needs. Servers refuse the command until the
+    /// cluster has that version.
+    ///
+    /// # If you forget a command
+    ///
+    /// While the members run different executables, the server that receives a command asks one
+    /// member with each other executable to decode it. The server refuses the command if that
+    /// member reads it differently. This also works with serde's `tag`, `untagged`, `flatten` and
+    /// `other`.
+    ///
+    /// The check costs a connection and a few milliseconds for each batch of commands. A member
+    /// that does not answer delays the commands once, by 2 s. If no quorum answers, the
+    /// delay is 30 s.
+    ///
+    /// The check misses these cases:
+    ///
+    /// - All members with the other executable are down or unreachable. The server then checks only
+    ///   that they know the command's outermost enum variant. They may later stop at the command,
+    ///   or reach a different state.
+    /// - The command comes from a timer.
+    /// - The change is in a shared library, and not in the executable.
+    /// - The same bytes have a new meaning, for example because you have changed a default value
+    ///   that `skip_serializing_if` leaves out.
     fn since(command: &Self::Command) -> u32 {
         let _ = command;
         0
@@ -89,6 +111,13 @@ impl<S: Api> Context<S> {
     }
 
     /// Returns the time of the cluster, in whole milliseconds. It follows the clocks of the servers, and never goes back.
+    ///
+    /// A single server with a wrong clock cannot make this time advance faster than real time. The
+    /// time jumps ahead only if the clocks of a majority confirm the jump. The exception is the
+    /// first command of a cluster, whose time is not checked.
+    ///
+    /// If the time of the cluster is ahead of all clocks, it stands still until the clocks catch
+    /// up. Timers wait meanwhile.
     #[must_use]
     pub fn now(&self) -> SystemTime {
         UNIX_EPOCH + Duration::from_millis(self.step.unix_ms)
@@ -107,8 +136,11 @@ impl<S: Api> Context<S> {
         xxhash_rust::xxh3::xxh3_64(&seed.to_bytes())
     }
 
-    /// Has `command` applied once, when `after` has passed in the time of the cluster. It replaces a timer of the same
-    /// name. Timers survive restarts and changes of the leader, and fire late while there is no leader.
+    /// Schedules `command` to be applied once, when `after` has passed in the time of the cluster.
+    /// This replaces any timer of the same name. Timers survive restarts and changes of the leader,
+    /// but none fires while there is no leader.
+    ///
+    /// The server does not check the command with [`Api::validate`] or [`Api::since`].
     ///
     /// # Panics
     ///

@@ -36,11 +36,29 @@ pub trait Durable: Api + Send {
     /// calls this at its start, and in the transaction of a restore.
     fn records(&self) -> Result<Vec<(Vec<u8>, Vec<u8>)>>;
 
-    /// Returns whether the database has more than your program creates when it opens a new one. The
-    /// server asks at a start without records, and then imports or refuses such data.
+    /// Returns whether the database contains data, beyond the tables and rows that your program
+    /// creates in every new database. The server asks this when it starts on a database without
+    /// records. It then imports the data into a new cluster, or refuses the database.
     ///
-    /// With `None`, the default, content may be a schema. The server then keeps its snapshot in the
-    /// data directory, and warns if the cluster began with other content.
+    /// # The default, `None`
+    ///
+    /// With `None`, the server cannot tell data from a mere schema. It saves any content to the
+    /// file `origin-…` in the data directory, in the form that [`restore`](Self::restore) reads,
+    /// and runs as usual. The file stays until you delete it. If a peer's snapshot or a repair
+    /// later replaces the content, the node logs a warning.
+    ///
+    /// If the content is evidently data, the node keeps it and stops with
+    /// `FailureKind::ExistingData`. That happens in three cases:
+    ///
+    /// - The cluster began with an empty database, under the same `VERSION` as this node. *Empty*
+    ///   means that [`digest`](Self::digest) wrote no bytes.
+    /// - The node is about to be repaired, and it began with more content than the cluster did
+    ///   under the same `VERSION`. No peer can have that content.
+    /// - The node is about to be repaired, and the cluster began with this node's content, but the
+    ///   peer that would supply the new state began with other content.
+    ///
+    /// The last two cases no longer apply once a comparison has found this node's state equal to
+    /// that of the majority.
     fn has_data(&self) -> Result<Option<bool>> {
         Ok(None)
     }
@@ -73,6 +91,8 @@ pub trait Durable: Api + Send {
     /// Each call of a view must read in a new transaction, which sees all earlier commits and no part
     /// of an open transaction, also after a restore. Queries then keep their consistency. The error or
     /// panic of a view fails only that query.
+    ///
+    /// A shutdown waits up to 5 s for the queries in progress, and then leaves them running.
     fn views(&self) -> Result<Vec<View<Self>>> {
         Ok(Vec::new())
     }

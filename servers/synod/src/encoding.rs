@@ -23,12 +23,23 @@
 //! only in that version of the cluster. `docs/using/upgrades.md` in the repository has the procedure.
 //! Clients ignore unknown fields of responses and answers.
 //!
+//! Upgrade servers before clients. Within a type with `tag`, `untagged` or `flatten`, an old server
+//! ignores a new field and applies the command. After its upgrade, the server replays the command
+//! with that field, reaches a different state, and stops. If you have upgraded clients first, take
+//! a snapshot on each node before you upgrade the servers.
+//!
 //! # Limits
 //!
 //! A command, a query and a result may have 128 levels, and a state 256. The innermost value is one
 //! level. Each struct, tuple and collection around it adds one, and so does a variant with content.
 //! In a debug build, the deepest state of a recursive struct of ten fields fits a stack of 2 MiB. A
 //! struct with more fields needs more.
+//!
+//! Nothing stops `apply` from building a deeper state, for example with one level for each segment
+//! of a path, so limit the depth yourself. Beyond 256 levels, snapshots and backups fail, and
+//! dropping the state may overflow the stack. The next comparison of the replicas warns, and names
+//! the entry that has probably caused the nesting. Leave that entry out with
+//! [`skip_entry`](crate::ServerBuilder::skip_entry).
 //!
 //! # Attributes of serde
 //!
@@ -66,6 +77,10 @@
 //! If a type drops, moves or refuses them, the node ignores the order of that field, and warns of
 //! the first such field. If `Replicated::digest` hashes a value other than `self`, the warning
 //! calls that value `state`, and its other undeclared sequences may lose their order, too.
+//!
+//! If the field in the warning is really a list, such as a full `ArrayVec`, declare it as a
+//! [`list`]. To declare sets that are the items of a list, wrap each in a newtype, and put the
+//! attribute on the field of the newtype.
 //!
 //! The node catches a panic at the duplicates. With `panic = "abort"` it cannot, so declare each
 //! sequence whose `Deserialize` may panic.

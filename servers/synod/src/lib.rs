@@ -4,7 +4,7 @@
 //!
 //! - Implement [`Replicated`] for your state. [`encoding`] says how its types may change.
 //! - [`durable`] is for a state in a database, and [`test`](mod@test) for clusters in tests.
-//! - [`Server::builder`] starts a node, and [`ClientBuilder`] connects a [`Client`] to a cluster.
+//! - [`Server::named`] starts a node, and [`ClientBuilder`] connects a [`Client`] to a cluster.
 //! - [`Admin`] changes the members and takes backups.
 //! - [`lock`] and [`limit`] are complete services.
 #![cfg_attr(docsrs, feature(doc_cfg))]

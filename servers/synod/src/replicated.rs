@@ -22,6 +22,9 @@ use crate::encoding::{
 ///
 /// A snapshot is the serialised state. A node applies no command while it is encoded, so a state of gigabytes should be
 /// [`Durable`](crate::durable::Durable). [`encoding`] says how the types may change between releases.
+///
+/// To stream the snapshots of a large state in memory, implement [`StateMachine`] instead, and use
+/// [`start_raw`](crate::ServerBuilder::start_raw).
 pub trait Replicated: Serialize + DeserializeOwned + Send + 'static {
     /// A request to change the state.
     type Command: Serialize + DeserializeOwned;

@@ -13,6 +13,9 @@ pub(crate) const SPARED: &str = "it served the clients meanwhile";
 
 /// The reaction of a node whose state differs from that of a majority of the voters. Without such
 /// a majority, all nodes only report the difference.
+///
+/// On Raft, an isolated node that has the highest `priority` keeps taking the leadership and
+/// handing it over again. Stop such a node.
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 #[non_exhaustive]
 pub enum Divergence {

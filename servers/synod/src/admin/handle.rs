@@ -26,6 +26,8 @@ use crate::wire::{Operation, Response};
 /// A change follows the leadership through elections, and returns when it is committed. All changes are idempotent:
 /// after an [`AdminError`] or a crash, the same call continues. Clones are cheap and share connections.
 ///
+/// If you reach the cluster only through a forwarded port, that port must lead to the leader.
+///
 /// ```no_run
 /// # async fn replace() -> Result<(), Box<dyn std::error::Error>> {
 /// let admin = synod::ClientBuilder::new("orders", "orders:7001").build_admin()?;
@@ -235,6 +237,8 @@ impl Admin {
     }
 
     /// Saves a backup at another level. [`ReadLevel::Stale`] needs no majority, and may miss acknowledged commands.
+    ///
+    /// A stale backup comes from a removed node only if no member can provide one.
     pub async fn backup_at(
         &self,
         file: impl Into<PathBuf>,

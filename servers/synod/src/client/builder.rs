@@ -44,17 +44,33 @@ impl<S: Api> Client<S> {
 }
 
 impl ClientBuilder {
-    /// Starts with the name of a cluster and addresses at which its servers accept clients. Each is
-    /// `HOST:PORT`, `NAME=HOST:PORT` or `ID=HOST:PORT`, and commas separate them.
+    /// Creates a builder from the name of a cluster and the addresses at which its servers accept
+    /// clients. Each address is `HOST:PORT`, `NAME=HOST:PORT` or `ID=HOST:PORT`, and commas
+    /// separate them.
     ///
-    /// One address is enough, and may be that of a load balancer. The client learns the addresses of
-    /// all members, and follows their changes. It prefers an address that is given for a node, then
-    /// the address that the node announces, and then a bare one.
+    /// # Addresses
     ///
-    /// The client takes the cluster that a majority of the addresses leads to, or else the only one
-    /// that answers. It refuses servers with another key. It follows a restored cluster of the same
-    /// name, with new sessions, once a majority of the given addresses leads there and the old cluster
-    /// has stopped.
+    /// One address is enough, and may be that of a load balancer. The client learns the addresses
+    /// of all members, and follows their changes. To reach a node, it prefers an address that you
+    /// have given with that node's name or id. Next it tries the address that the node announces,
+    /// and then the addresses that you have given without a name.
+    ///
+    /// The client keeps one connection to each address. While it cannot reach some node, it keeps
+    /// asking for the list of members, with pauses of up to 30 s.
+    ///
+    /// The first look-up of a DNS name may take up to 20 s, which do not count against the
+    /// time-outs of an [`Admin`](crate::Admin). If a later look-up takes more than 200 ms, the
+    /// client uses the previous result.
+    ///
+    /// # Addresses that lead to different clusters
+    ///
+    /// The client chooses the cluster to which a majority of the addresses leads. Without such a
+    /// majority, it waits up to 1 s for the remaining answers, and fails if more than one cluster
+    /// has answered. Once it has chosen, it refuses the servers of other clusters.
+    ///
+    /// The exception is a cluster of the same name that was restored from a backup. The client
+    /// switches to it once the old cluster has stopped and a majority of the given addresses leads
+    /// to the new one. The client then opens new sessions, and forgets its [token](Client::token).
     pub fn new(cluster: impl Into<Cluster>, servers: impl fmt::Display) -> Self {
         Self {
             cluster: Some(cluster.into()),
@@ -75,8 +91,9 @@ impl ClientBuilder {
         }
     }
 
-    /// Enables mutual TLS with three PEM files. The certificate of a client has the name of node 0, which no server with
-    /// TLS may be: `n0.orders.synod` in the cluster `orders`.
+    /// Enables mutual TLS with three PEM files. In the cluster `orders`, the certificate of the
+    /// client `web` has the DNS name `client-web.orders.synod`. A client without a name of its own
+    /// uses `n0.orders.synod`.
     #[cfg(feature = "tls")]
     pub fn tls<P: Into<std::path::PathBuf>>(
         mut self,

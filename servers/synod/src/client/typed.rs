@@ -21,6 +21,42 @@ use crate::failure::as_text;
 ///
 /// Clones are cheap and share connections and sessions. Requests that are under way together have no defined order.
 /// Dropping the future of a command does not cancel the command.
+///
+/// # Slow queries
+///
+/// The client does not repeat a slow query, but waits while the node works on it. If the client's
+/// time-out ends first, the request fails, but the query keeps running.
+///
+/// A node applies no command during a query, unless its state has
+/// [views](crate::durable::Durable::views). Once the query has run for 100 ms, the node redirects
+/// *remote* clients, those in other processes, to the other nodes. Commands that the node had
+/// already accepted wait for up to 1 s. Commands from the node's own process wait until the query
+/// ends.
+///
+/// # Large states
+///
+/// A node pauses while it serialises its state for a snapshot, or hashes it for a comparison with
+/// the other nodes. If its last pause took 50 ms or more, the node redirects remote clients during
+/// the next one, and the nodes avoid pausing together. Clients still wait in these cases:
+///
+/// - The node does not expect a long pause, because this is its first snapshot since it started and
+///   its hashing has been quick.
+/// - All nodes pause at once: for a comparison of all nodes, for requested snapshots, or for
+///   snapshots that a lack of disk space forces.
+/// - Snapshots are so frequent that the pauses overlap. To avoid that, keep the time between
+///   snapshots above 3 × the length of a pause × the number of nodes.
+/// - The request is a watch, the client is in the node's own process, or the client can reach no
+///   other node.
+///
+/// # Changes of the leader
+///
+/// If the connection to the leader closes, the client repeats its request at another node. That
+/// node holds the request for up to 100 ms, until a new leader is elected. If a command times out
+/// during this wait, its outcome is unknown.
+///
+/// If the leader is silent for 125 to 250 ms, the client asks the other nodes whether they lead,
+/// and moves to a new leader at once. It keeps a second connection to each node for these
+/// questions.
 pub struct Client<S> {
     raw: RawClient,
     state: PhantomData<fn() -> S>,

@@ -27,6 +27,18 @@ impl ServerBuilder {
     /// Call this once for every voter, with copies of one file and the same options. Never call it for a node of a
     /// cluster that has run: replace that node. The new cluster may have other ids, names and another protocol than the old one.
     ///
+    /// # Sessions and indexes
+    ///
+    /// The backup includes the sessions of the clients. A client of `synod-node` keeps its session
+    /// across a restore. If it repeats a command that the backup contains, it gets the stored
+    /// response, and the command is not applied again. Sessions that were opened after the backup
+    /// count as expired.
+    ///
+    /// The id of a session is a log index, and must never be issued twice. The new log therefore
+    /// skips at least 10¹² indexes, as `RestoreOptions::index_gap` describes. If two clusters are
+    /// restored from the same cluster and each writes 10⁹ entries, their indexes overlap with a
+    /// probability of 7 in a million.
+    ///
     /// # Errors
     ///
     /// [`StartError::Restore`] for a damaged file or a directory with data, which stays unchanged;

@@ -109,12 +109,13 @@ impl ServerBuilder {
         }
     }
 
-    /// Sets the [`Addresses`](crate::Addresses) at which the nodes reach each other, including this node:
-    /// `1=a:7000, 2=b:7000, 3=c:7000`. In a new cluster they are the voters. An address may change at a restart.
-    /// [Named](crate::Server::named) nodes list names: `orders-0=a:7000, orders-1=b:7000, orders-2=c:7000`.
+    /// Sets the addresses at which the nodes reach each other, including that of this node:
+    /// `orders-0=a:7000, orders-1=b:7000, orders-2=c:7000`. Numbered nodes list
+    /// [ids](crate::Addresses) instead: `1=a:7000, 2=b:7000, 3=c:7000`. In a new cluster, the
+    /// listed nodes become the voters. An address may change at a restart.
     ///
-    /// The list may lack members or have further nodes, because nodes tell each other the present addresses. An entry
-    /// of the list overrides these, unless its node has moved away from that address.
+    /// The list need not match the members, because nodes tell each other their addresses. A listed
+    /// address takes precedence, unless its node has announced that it has moved away from there.
     pub fn peers(mut self, peers: impl fmt::Display) -> Self {
         self.settings.peers = peers.to_string();
         self
@@ -199,8 +200,18 @@ impl ServerBuilder {
         self
     }
 
-    /// Enables mutual TLS for peers and clients with three PEM files. The certificate of node 1 in the cluster `orders`
-    /// has the DNS name `n1.orders.synod`. Without TLS, any program that reaches a port can read and change all data.
+    /// Enables mutual TLS for peers and clients with three PEM files. Without TLS, any program that
+    /// reaches a port can read and change all data.
+    ///
+    /// The nodes of the cluster `orders` share a certificate with the DNS name
+    /// `nodes.orders.synod`. A numbered node may have its own, such as `n1.orders.synod`.
+    ///
+    /// The file `authorities` may also contain revocation lists. A list stays in force after its
+    /// next update is due, so an outage of the authority does not stop the cluster. If an authority
+    /// has no list in the file, none of its certificates counts as revoked. The file is rejected if
+    /// a list names one of its authorities as the issuer, but lacks that authority's signature.
+    ///
+    /// A node with TLS must not have the id 0, which stands for clients.
     #[cfg(feature = "tls")]
     pub fn tls<P: Into<PathBuf>>(mut self, certificate: P, key: P, authorities: P) -> Self {
         self.settings.tls = Some(crate::tls::TlsFiles(
@@ -225,6 +236,9 @@ impl ServerBuilder {
     /// `read` allows queries, `write` commands, and `admin` changes of the members and the leader. A
     /// backup needs `read` and `admin`. A client that is not listed may only ask for the status.
     /// The port for clients must have TLS. Default: every client has all rights.
+    ///
+    /// If you use [`security`](Self::security), pass a `Tls` as its second argument. A layer of
+    /// your own also works if it returns `true` from `proves_names` and provides `Identity::names`.
     pub fn rights(mut self, rights: impl fmt::Display) -> Self {
         self.settings.rights = Some(rights.to_string());
         self
@@ -257,13 +271,14 @@ impl ServerBuilder {
         self
     }
 
-    /// Limits the memory of all connections of clients together: their requests, watches, responses
-    /// and buffers. From seven eighths on, the server closes the connection that holds most, whose
-    /// client keeps its sessions. At least 16 MiB. Default: 256 MiB, without the watches.
+    /// Limits the total memory for the requests, watches, responses and buffers of all client
+    /// connections. When seven eighths of the limit are in use, the server closes the connection
+    /// that holds the most memory. That client keeps its sessions. The minimum is 16 MiB. Default:
+    /// 256 MiB, and watches count only if you call this method.
     ///
-    /// A command of a remote client may take a quarter of this. A connection counts 6 KiB, and a
-    /// watch 4 KiB. Long requests and long answers wait only at 64 MiB each, so leave room for
-    /// these if clients use them.
+    /// A single command of a remote client may take a quarter of the limit. A connection counts as
+    /// 6 KiB, and a watch as 4 KiB. Long requests may take 64 MiB in total before further ones have
+    /// to wait, and so may long answers. Leave room for them if your clients use them.
     pub const fn client_memory(mut self, limit_bytes: usize) -> Self {
         self.settings.client_memory = limit_bytes;
         self.settings.counts_watches = true;
@@ -272,6 +287,8 @@ impl ServerBuilder {
 
     /// Keeps the latest commands and their responses for [`Server::feed`](crate::Server::feed), up to this many bytes.
     /// They are in memory, in snapshots, and in the database of a durable state. Set it on all nodes. Default: 0.
+    ///
+    /// Each command counts with its encoded size, that of its response, and 128 further bytes.
     pub const fn keep_feed(mut self, limit_bytes: u64) -> Self {
         self.settings.engine.feed_bytes = limit_bytes;
         self

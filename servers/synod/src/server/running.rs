@@ -88,6 +88,10 @@ impl<S> Server<S> {
     ///
     /// The client of a task submits only while this node leads in that term, and is refused afterwards. A leader that
     /// is cut off learns that late, so two tasks may run at once; it cannot commit meanwhile.
+    ///
+    /// A command that the task had already submitted may still be applied. Raft and ZAB apply it
+    /// before all commands of later leaders. Multi-Paxos and Fast Paxos may apply it after some of
+    /// them.
     pub fn while_leader<T, F>(&self, mut task: T) -> impl Future<Output = ()> + use<S, T, F>
     where
         S: Api,
@@ -201,6 +205,14 @@ impl<S> Server<S> {
     }
 
     /// Reads the files of [`tls`](ServerBuilder::tls) again, for all new connections.
+    ///
+    /// Open connections keep their certificates for up to 24 hours:
+    ///
+    /// - Before a connection between two nodes reaches that age, a new connection takes over
+    ///   without losing a message. If the new handshake rejects the peer, the nodes are
+    ///   disconnected. `max_connection_age` in [`ServerBuilder::transport`] changes the age.
+    /// - The server closes a client's connection at that age, or up to 90 minutes earlier if the
+    ///   connection is idle. The client reconnects and repeats its requests.
     ///
     /// # Errors
     ///

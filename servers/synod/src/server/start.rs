@@ -63,13 +63,20 @@ impl ServerBuilder {
         self.host(Box::new(Typed(initial)), Rules::of::<S>()).await
     }
 
-    /// Starts the server with a state in a database. The database is empty, or that of this node.
+    /// Starts the server with a state in a database. The database must be empty, or belong to this
+    /// node. The server refuses the database of a cluster with another name. If the names are
+    /// equal, it notices the mistake only if the database has applied more entries than the node's
+    /// log contains.
     ///
-    /// To import an existing database, start all founders of a new cluster on copies of it. Later
-    /// nodes start empty. A node with [other data](Durable::has_data) stops, and keeps it.
+    /// To import an existing database, start all founders of a new cluster on copies of it. The
+    /// cluster begins with the database of one founder, and records its hash in the log. A node
+    /// with an empty database gets the data from a peer, and answers no client until then. A node
+    /// with [other data](Durable::has_data) stops, and keeps that data.
     ///
-    /// The log keeps 8 MiB of entries in memory, unless you set the `limits` of the protocol. Raft's `apply_before_write`
-    /// has no effect, because a crash could leave the database ahead of the log.
+    /// To save memory, the server lowers the protocol's `log_bytes` and `unapplied_bytes` to 8 MiB
+    /// each. If you give the protocol `limits` of your own, set these two yourself. Raft's
+    /// `apply_before_write` has no effect, because a crash could leave the database ahead of the
+    /// log.
     ///
     /// # Errors
     ///

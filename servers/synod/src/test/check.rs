@@ -28,8 +28,22 @@ const LENGTHS: [usize; 12] = [10, 10, 20, 20, 20, 20, 40, 40, 40, 40, 80, 300];
 
 /// Checks that all nodes agree on the state `S` after crashes, partitions, snapshots and upgrades.
 ///
-/// `command` draws a random command. Draw keys from a small range, so that commands meet. The call
-/// takes one or two seconds. `docs/using/testing.md` in the repository says what is simulated.
+/// `command` generates a random command. Pick keys from a small range, so that several commands use
+/// the same key. The call takes one or two seconds.
+///
+/// A state notices a crash or a partition in only one way: its node restores a snapshot. So the
+/// check works as follows:
+///
+/// 1. It simulates a Raft cluster with crashes and partitions, and notes the log entries at which
+///    nodes restore a snapshot.
+/// 2. It makes twelve histories of 10 to 300 entries, from your valid commands, restarts, pauses,
+///    timers and upgrades.
+/// 3. It runs each history on two nodes. The second node runs at least one second after the first,
+///    and restores a snapshot at each noted entry.
+/// 4. After each step, it compares the results and the states of the two nodes.
+///
+/// A history may begin at any version from 0 to your `VERSION`. If your state does not support
+/// version 0, let [`Replicated::since`] return the first version that it supports.
 ///
 /// ```
 /// #[derive(Default, serde::Serialize, serde::Deserialize)]
