@@ -12,6 +12,14 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 /// The maximum number of minimal quorums of one system that an exact search looks at.
+///
+/// A quorum is *minimal* if it needs each of its members. To prove that two systems intersect, the
+/// search tests every minimal quorum of one system. Quorums that differ only in interchangeable
+/// members count once, so a majority of 64 nodes needs a single test. A search that exceeds this
+/// limit fails with `TooComplex`.
+///
+/// Two cases need no search, because their quorums intersect by construction: a system with its
+/// dual, and the joint system of two pairs that are already proved.
 pub const MAX_QUORUMS: usize = 1 << 14;
 
 pub(crate) const TOO_MANY_QUORUMS: TooComplex = TooComplex {

@@ -25,6 +25,27 @@ mod machine;
 ///
 /// [`Raft::new`] creates the node from the content of its storage. A clone is an independent copy of the whole state.
 /// Two nodes are equal if they would behave alike; model checkers rely on that.
+///
+/// # Failovers and transfers
+///
+/// A follower that loses its connection to the leader waits only a quarter of its election
+/// time-out. If the leader also refuses a new connection and opens none itself, its process has
+/// probably ended, and the follower starts an election almost at once.
+///
+/// During a leadership transfer, the leader keeps the proposals that it has accepted and rejects
+/// new ones. It gives up after the shortest election time-out, which it extends for a slow disk.
+///
+/// # Membership changes
+///
+/// A node uses a configuration as soon as it appends it, unless a truncation removes it again.
+/// `Change::Voters` and [`Raft::reconfigure_quorums`] pass through a *joint* configuration, in
+/// which each decision needs a quorum of the old voters and a quorum of the new voters. New voters
+/// must be learners that have caught up. Removed voters become learners, and a removed leader
+/// transfers its leadership. The request succeeds when the new voters decide alone. If the leader
+/// changes before that, its outcome is reported as unknown.
+///
+/// After `Change::EnterJoint`, the cluster stays in the joint configuration, even through restarts
+/// and elections. Meanwhile, the status lists both the old and the new voters.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Raft {
     pub(crate) node: Node,

@@ -28,6 +28,27 @@ mod dispatch;
 /// [`Zab::new`] starts a node from the contents of its storage. ZAB relies on ordered links: between two nodes,
 /// messages must arrive in order, once and without a gap for as long as a link is up
 /// ([`Transport`](synod_core::Transport)).
+///
+/// # Membership changes
+///
+/// A learner can become a voter only after it has connected to the leader, because the leader must
+/// know the id of its storage. If a change removes the leader from the voters, an election follows.
+///
+/// # Leadership transfers
+///
+/// In a transfer, the leader nominates its successor, so no node waits for a time-out or an
+/// election. Meanwhile, the leader refuses new proposals with `NoLeader`. A proposal that a
+/// follower has forwarded is either committed or refused.
+///
+/// The successor must accept within half of `sync_limit`, which the leader extends for a slow disk.
+/// Otherwise, for example if the successor's disk hangs, the leader reports
+/// `ZabEvent::TransferAborted` and continues in its epoch. If the successor accepts and then hangs
+/// or reaches no quorum, the other nodes wait for `sync_limit` and elect a new leader.
+///
+/// # Epochs
+///
+/// A leader numbers its entries within its epoch. When these numbers are used up, the same leader
+/// continues in the next epoch without an election.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Zab {
     pub(crate) node: Node,

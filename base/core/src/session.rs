@@ -10,6 +10,10 @@ pub use wire::{ClientId, SessionCommand, SessionResponse};
 /// The limits of a session table. Sessions beyond a limit are evicted in log order, so that all
 /// replicas evict the same ones. The client of an evicted session gets
 /// [`SessionResponse::Expired`], and its command is never applied twice.
+///
+/// Sessions expire by the latest time that any command has carried, and not by the clock of a
+/// replica. If the kept responses need too much memory, the sessions of a `Client` stay open, and
+/// those that keep the most bytes lose responses first.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct SessionLimits {

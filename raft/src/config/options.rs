@@ -38,6 +38,13 @@ impl ConfigBuilder {
     ///
     /// A witness saves the memory and the processor time of the state machine, but no disk space: it stores a copy of
     /// the leader's snapshot. The setting may therefore change at any restart.
+    ///
+    /// You can use this option to replace the state of a node whose state machine has diverged. The
+    /// node keeps its log and its vote throughout:
+    ///
+    /// 1. Restart that node as a witness.
+    /// 2. Take a snapshot on the leader.
+    /// 3. When the witness has copied the snapshot, restart the node without this option.
     #[must_use]
     pub const fn witness(mut self, is_witness: bool) -> Self {
         self.config.witness = is_witness;
@@ -54,6 +61,8 @@ impl ConfigBuilder {
 
     /// Sets whether this node, as a follower, sends its snapshot to other nodes on the leader's behalf. That spares the
     /// leader's disk and network. If the transfer fails, the leader sends its own snapshot. Default: `false`.
+    ///
+    /// Such a transfer costs up to one more message for each chunk.
     #[must_use]
     pub const fn serve_snapshots(mut self, serves: bool) -> Self {
         self.config.serve_snapshots = serves;

@@ -145,7 +145,7 @@ pub trait ReplicatedLog:
 
     /// Returns the last entry that the state machine of `peer` has applied, by its latest report to
     /// this leader. A report is about one heartbeat interval old. Returns `None` on other nodes, and
-    /// for a peer that has not reported on its present link, such as one of an earlier release.
+    /// for a peer that has not reported on its present link.
     fn applied_by(&self, _peer: NodeId) -> Option<LogIndex> {
         None
     }

@@ -26,6 +26,10 @@ const CHUNK: usize = 64 * 1024;
 /// is in memory, so the inner state machine must be, too. A durable state machine has a
 /// [`SessionTable`] of its own instead.
 ///
+/// A node of `synod-node` whose state machine has sessions accepts only encoded session commands,
+/// and refuses other proposals with `Refusal::NotASessionCommand`. A node whose state machine has
+/// no sessions refuses clients.
+///
 /// ```
 /// use bytes::{Bytes, BytesMut};
 /// use synod_core::{

@@ -31,6 +31,9 @@ use crate::NodeError;
 #[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
 pub enum ApplyOn {
     /// A thread of its own. The state machine may block.
+    ///
+    /// If no request waits for the committed entries, as is usual on a follower, the driver passes
+    /// them to the thread when it has collected 256 entries, or after 5 ms.
     #[default]
     Thread,
     /// The thread of the driver, for state machines that answer in microseconds. This saves the

@@ -36,7 +36,7 @@ pub(super) const CHUNK_MAX: usize = 1 << 20;
 const PREFIX: usize = 128;
 
 /// Returns the bytes of a backup after a prefix that names its cluster. `backup` must not have a
-/// name yet. Releases without this function read the result only without its first 128 bytes.
+/// name yet. The prefix is padded to 128 bytes.
 pub fn named(backup: impl Read, cluster: String, key: Option<String>) -> impl Read {
     let mut prefix = BytesMut::from(MAGIC);
     prefix.put_u8(NAMED);

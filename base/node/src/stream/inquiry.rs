@@ -15,7 +15,7 @@ use crate::sync::lock;
 /// The longest question or answer, in bytes.
 const MAX_TEXT: usize = 16 << 20;
 
-/// A text of this length continues in the next greeting. `d84831b1` sends at most one byte less.
+/// A text of this length continues in the next greeting. Version 0.1.1 sends at most one byte less.
 const FULL: usize = 65_001;
 
 /// The first protocol version with inquiries.

@@ -145,7 +145,7 @@ impl Inspection {
         &self.contents
     }
 
-    /// Returns the protocol that wrote the log. The state of the first release does not name it.
+    /// Returns the protocol that wrote the log, or `None` if the stored state does not name it.
     #[must_use]
     pub fn protocol(&self) -> Option<LogProtocol> {
         let state = self.contents.state.as_ref()?;
