@@ -10,7 +10,7 @@
 #![no_std]
 #![warn(clippy::std_instead_of_alloc, clippy::std_instead_of_core)]
 
-// Each module imports only from those listed before it. `docs/using/locks.md` states the rules.
+// Each module imports only from those listed before it. The docs of `client` state the rules.
 // - `error`, `fence`, `request` and `protocol` are plain data.
 // - `server` has `LockState`, the holders and the queue of one lock.
 // - `client` has `LockClient`, which acquires, renews and releases on a majority of its servers.

@@ -16,22 +16,10 @@
 //! A lease thus never ends early. It ends up to two ticks late, plus the duration of any failover or restart. An empty table
 //! needs no ticks.
 //!
-//! # Upgrades
+//! # Hand-overs and batches of renewals
 //!
-//! A table begins with the rules of the release 0.1.0, so that replicas of both releases agree.
-//! [`LockMachine::upgrade`] changes two rules:
-//!
-//! - A release hands the lock to a recent waiter, with the index of the release as its token.
-//! - Up to 1,024 renewals share an entry. Before the upgrade, a table refuses such an entry, and the
-//!   client then sends one for each renewal.
-//!
-//! Clients of both releases work together, before and after the upgrade.
-//! `synod::lock` upgrades its tables by itself. On a log of your own:
-//!
-//! 1. Install this release on all replicas, including learners.
-//! 2. Commit a command of your own, at which your state machine calls `upgrade`.
-//! 3. Take a snapshot on each replica. The release 0.1.0 refuses that snapshot, so a replica that
-//!    returns to it stops. If it replayed the log instead, it would diverge.
+//! Both are off in a new table, until you call [`LockMachine::upgrade`]. `synod::lock` makes that
+//! call by itself.
 //!
 //! # Limits
 //!

@@ -74,6 +74,48 @@
 //!
 //! If two open transactions have both added to one key, their messages are sent in either order, and none is lost. To get the
 //! order of the commits, lock first and add afterwards: update the row that the key stands for, or call [`Outbox::lock_key`].
+//!
+//! # The sequence of positions
+//!
+//! A PostgreSQL sequence numbers the new messages, in the column `synod_outbox.position`. Relays
+//! remember the positions that they have passed, and look for new messages beyond them. So follow
+//! three rules:
+//!
+//! - If you move the database by logical replication, set the sequence on the new database before
+//!   the producers start. Logical replication does not copy sequences.
+//! - Lower the sequence only with `RESTART`, and only while `synod_outbox` is empty. Relays notice
+//!   a `RESTART` at once.
+//! - Do not give the sequence a `CACHE`.
+//!
+//! A message that gets too low a number is still sent, but late and possibly out of order. Relays
+//! look for such messages only every 30 s, and less often while a long transaction is open.
+//!
+//! # Wake-ups
+//!
+//! When a producer commits, a trigger wakes the relays with `NOTIFY`. PostgreSQL commits notifying
+//! transactions one at a time, which would slow busy producers down. So the trigger skips the
+//! notification while another transaction is already notifying for the same topic. The transactions
+//! that skip it can still share their disk flushes.
+//!
+//! Relays also poll, so a missing notification delays a message by at most `poll_interval`, by
+//! default 1 s. A relay polls 10 ms after each message or notification, and doubles that pause
+//! while it finds nothing. An idle relay writes at most one row in 30 s.
+//!
+//! Relays get no notification, and rely on polling, in these cases:
+//!
+//! - **The relays connect through PgBouncer in transaction mode.** Use `Connector::without_listen`,
+//!   or connect them directly to PostgreSQL.
+//! - **You end the transaction with `PREPARE TRANSACTION`.** PostgreSQL cannot prepare a
+//!   transaction that has notified, so the trigger stays silent. If the transaction also uses
+//!   `SET CONSTRAINTS ALL IMMEDIATE`, the trigger runs before the transaction ends, so silence it
+//!   yourself: first run `SET LOCAL synod.skip_notify = on`.
+//! - **An XA transaction is committed during recovery from a failure.** An ordinary XA commit does
+//!   notify the relays.
+//! - **You have disabled the trigger**, with
+//!   `ALTER TABLE synod_outbox DISABLE TRIGGER wake_relays`.
+//! - **PostgreSQL's queue of notifications is 60 % full.** The trigger then stops notifying,
+//!   because a full queue would make commits fail. PostgreSQL's log names the session that is not
+//!   reading its notifications.
 
 pub(crate) mod codec;
 mod error;

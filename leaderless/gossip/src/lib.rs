@@ -12,7 +12,7 @@
 // `machine` is SWIM with Lifeguard. The socket is its only link and each packet carries the address
 // of its peer, so `Driver` runs it unchanged. One kind of probe serves detection, admission, the
 // end of a suspicion and the contest for a name. `handle` has the socket, the seeds and the log of
-// changes. `detector` stands alone. `docs/using/gossip.md` lists the differences from the papers.
+// changes. `detector` stands alone. The docs of `machine` list the differences from the papers.
 
 extern crate alloc;
 #[cfg(any(test, feature = "std"))]

@@ -69,8 +69,15 @@ impl LockMachine {
         }
     }
 
-    /// Turns on hand-overs and batches of renewals. Call this at the same index on all replicas, as
-    /// [Upgrades](super#upgrades) describes.
+    /// Turns on hand-overs and batches of renewals.
+    ///
+    /// - A release then hands the lock to a recent waiter, with the index of the release as its
+    ///   token.
+    /// - Up to 1,024 renewals then share an entry. Before this call, the table refuses such an
+    ///   entry, and the client sends one entry for each renewal instead.
+    ///
+    /// All replicas must call this at the same log index, for example when they apply a command of
+    /// your own. `docs/releases.md` in the repository has the steps for a running cluster.
     pub const fn upgrade(&mut self) {
         self.is_upgraded = true;
     }

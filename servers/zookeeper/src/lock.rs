@@ -37,8 +37,23 @@ use server::Records;
 /// ```
 ///
 /// Leases end by the clock of the ensemble, and not with a session. The client replaces a session
-/// that has expired, and its holders keep their locks. `docs/using/locks.md` in the repository has the
-/// nodes and the limits.
+/// that has expired, and its holders keep their locks. `docs/using/locks.md` in the repository has
+/// the limits.
+///
+/// # What the znodes contain
+///
+/// The lock `NAME` is the znode `/synod-lock/locks/NAME`, within your chroot. In the name, each
+/// byte except letters, digits, `-` and `_` is written as `%XX`.
+///
+/// To make a request, a client reads the state of the lock from the znode, and writes it back
+/// together with the request. If the znode has changed in between, the write fails and the client
+/// starts again. The znode does not store the result of the request, because every client can
+/// compute that result from the znode. The write's transaction id (zxid) serves as the token, and
+/// its `mtime` as the current time. A client trusts a result only after its write has succeeded, so
+/// an outdated read from a lagging server does no harm.
+///
+/// A waiting client watches the path `/synod-lock/CLIENT`. To wake that client or pass the lock to
+/// it, another client creates and deletes a znode under this path in one transaction.
 #[derive(Clone, Debug)]
 pub struct ZooKeeperLocks {
     connect_string: String,

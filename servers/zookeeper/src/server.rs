@@ -55,7 +55,8 @@ pub use report::{AcceptError, CloseReason, ConnectionInfo, Output, Statistics, T
 /// - Below a half, the server keeps reading from a client that does not take its replies. Some
 ///   clients, such as kazoo, read only after they have sent all their requests.
 /// - From three quarters on, large requests wait for their turn. A request is large if it needs
-///   more than 64 KiB together with its reply, or more than a 1,024th of the limit.
+///   more than 64 KiB together with its reply, or more than a 1,024th of the memory that is not
+///   taken by pending writes.
 /// - When all is in use, the server closes the connections that hold the most, until less than a
 ///   half is in use. Their sessions stay. It does the same when a client has waited for memory for
 ///   a quarter of its session's time-out.

@@ -82,6 +82,7 @@ impl ConfigBuilder {
     /// - While a node has news, it passes the news to three members five times in each interval.
     /// - The shortest time-out of a suspicion is 4 intervals with up to 8 members, 8.4 with 100,
     ///   and 12 with 1,000. A crash is usually reported after this time-out plus 2 to 4 intervals.
+    ///   In a cluster of three nodes, it can take longer while other members join and fail often.
     /// - While only one node suspects a member, the time-out is 6 times the shortest. It shrinks as
     ///   further nodes suspect the member.
     /// - A node compares its list of members with another member's list every 10 intervals with
