@@ -78,10 +78,9 @@ async fn main() -> Outcome {
 
 async fn one_node(site: &Site) -> Outcome {
     let (address, directory) = (site.peer_address(1), site.path(1));
-    let server = Server::builder("orders", 1)
-        .peers(format!("1={address}"))
+    let server = Server::named("orders", "orders-0")
+        .peers(format!("orders-0={address}"))
         .data(directory)
-        .found(true)
         .start(Stock::default())
         .await?;
     let (item, count) = ("bolts".into(), 10);
@@ -119,7 +118,7 @@ fn settings(site: &Site, id: u64) -> synod::ServerBuilder {
 }
 
 async fn clients(servers: &str) -> Outcome {
-    // "orders:7001", or "1=a:7001, 2=b:7001, 3=c:7001"
+    // "orders:7001", or "a:7001, b:7001, c:7001"
     let client = Client::<Stock>::connect("orders", servers).await?;
     let (item, count) = ("bolts".into(), 3);
     match client.submit(Command::Add { item, count }).await {
@@ -189,11 +188,20 @@ fn recover(site: &Site) -> Outcome<std::path::PathBuf> {
 
 async fn with_tls(site: &Site) -> Outcome {
     site.issue_certificates()?;
-    let (builder, servers, file) = (settings(site, 1), site.servers(), |name| site.path(name));
-    let builder = builder.tls(file("n1.pem"), file("n1.key"), file("ca.pem"));
+    let servers = site.client_address(1);
+    let file = |name| site.path(name);
+    let builder = Server::named("orders", "orders-0")
+        .peers(format!("orders-0={}", site.peer_address(1)))
+        .clients(&servers)
+        .data(site.path(1));
+    let builder = builder.tls(file("nodes.pem"), file("nodes.key"), file("ca.pem"));
     let server = builder.start(Stock::default()).await?;
     let client = ClientBuilder::new("orders", servers)
-        .tls(file("n0.pem"), file("n0.key"), file("ca.pem"))
+        .tls(
+            file("client-web.pem"),
+            file("client-web.key"),
+            file("ca.pem"),
+        )
         .connect::<Stock>()
         .await?;
     // After you have replaced the files:

@@ -9,18 +9,17 @@ use synod::{ClientBuilder, Server};
 use synod_transport::Sum as Stock;
 use tokio::net::TcpListener;
 
-async fn page(listener: TcpListener, is_first_start: bool) -> Result<(), Box<dyn Error>> {
+async fn page(listener: TcpListener) -> Result<(), Box<dyn Error>> {
     let peers = Tunnel::new(|address| connect(address, "/synod/peers"));
     let clients = Tunnel::new(|address| connect(address, "/synod/clients"));
     // The handler of each path calls `peers.deliver(stream, remote)` or `clients.deliver(stream, remote)`.
     tokio::spawn(serve(listener, peers.clone(), clients.clone()));
 
-    let server = Server::builder("orders", 1)
-        .peers("1=a:8080, 2=b:8080, 3=c:8080")
+    let server = Server::named("orders", "orders-0")
+        .peers("orders-0=a:8080, orders-1=b:8080, orders-2=c:8080")
         .peer_network(peers)
         .client_network(clients)
         .data("/var/lib/orders")
-        .found(is_first_start)
         .start(Stock::default())
         .await?;
 

@@ -61,14 +61,14 @@ impl Site {
         params.distinguished_name.push(DnType::CommonName, "orders");
         let authority = CertifiedIssuer::self_signed(params, KeyPair::generate()?)?;
         fs::write(self.path("ca.pem"), authority.pem())?;
-        for id in 0..=self.nodes {
+        for name in ["nodes", "client-web"] {
             let key = KeyPair::generate()?;
-            let params = CertificateParams::new([format!("n{id}.orders.synod")])?;
+            let params = CertificateParams::new([format!("{name}.orders.synod")])?;
             fs::write(
-                self.path(format!("n{id}.pem")),
+                self.path(format!("{name}.pem")),
                 params.signed_by(&key, &authority)?.pem(),
             )?;
-            fs::write(self.path(format!("n{id}.key")), key.serialize_pem())?;
+            fs::write(self.path(format!("{name}.key")), key.serialize_pem())?;
         }
         Ok(())
     }
