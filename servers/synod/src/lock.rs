@@ -33,16 +33,8 @@
 //!
 //! # Upgrades
 //!
-//! A node of the release 0.1.0 knows neither hand-overs nor shared entries, and would grant a lock
-//! that has a holder. So the leader turns them on in two steps:
-//!
-//! 1. Once all members run this release, including learners, and a client has sent a request, the
-//!    cluster gets version 1. Each node then takes a snapshot on which 0.1.0 does not start, and
-//!    refuses links to that release with `no common protocol version`.
-//! 2. Once all members have that snapshot, the cluster gets version 2, which has the new rules.
-//!
-//! Before the first step, a node can return to 0.1.0. Never start that release afterwards: a witness
-//! knows no version, and would accept it. Clients of both releases work with all versions.
+//! Before you change the release of synod, read `docs/releases.md` in the repository. It has the
+//! steps, and says when a node can no longer go back.
 //!
 //! # Busy executors
 //!

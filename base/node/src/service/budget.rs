@@ -1,5 +1,5 @@
 //! The budget of the disk: when a snapshot is due early, and which commands and entries have room.
-//! `docs/operating/disk.md` has the formulas.
+//! `docs/internals/server.md` has the formulas.
 
 use alloc::collections::VecDeque;
 use core::mem;
