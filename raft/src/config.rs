@@ -291,9 +291,6 @@ impl ConfigBuilder {
     /// Checks the settings, and adapts them to a model checker: all times are zero, there are no pre-votes, and one
     /// message is in flight at a time, so that the state space is finite.
     ///
-    /// Without pre-votes, an election allows extra time for the slow disks of voters only if the
-    /// candidate's own disk is as slow.
-    ///
     /// # Errors
     ///
     /// [`ConfigError`] as [`build`](Self::build).
