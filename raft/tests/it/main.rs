@@ -8,6 +8,7 @@ mod chaos;
 mod cluster;
 mod codec;
 mod drain;
+mod durability;
 mod elections;
 mod exchanges;
 mod extensions;

@@ -2,6 +2,7 @@
 
 mod bad_input;
 mod checkpoints;
+mod durability;
 mod formats;
 mod listing;
 mod moving;
