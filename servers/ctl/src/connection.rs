@@ -72,6 +72,7 @@ impl Connection {
             name = from_environment(program, "cluster-name")?;
             id = from_environment(program, "cluster-id")?;
         }
+        let is_any_cluster = name.is_none() && id.is_none();
         let builder = match (name, id) {
             (None, None) => ClientBuilder::any_cluster(servers),
             (Some(name), None) => ClientBuilder::new(name, servers),
@@ -89,6 +90,9 @@ impl Connection {
         let authorities = file(&self.tls_authorities, "tls-authorities")?;
         match (certificate, key, authorities) {
             (None, None, None) => Ok(builder),
+            (Some(_), Some(_), Some(_)) if is_any_cluster => {
+                Err("TLS needs --cluster-name or --cluster-id".into())
+            }
             (Some(certificate), Some(key), Some(authorities)) => {
                 Ok(builder.tls(certificate, key, authorities))
             }

@@ -78,8 +78,10 @@ impl Names {
             } else if view.learners.contains(&node) {
                 return None;
             } else {
+                // A removed node looks the same as a new one.
+                let add = format!("run `{program} members add {word}`");
                 format!(
-                    "node {label} waits to be added: run `{program} members add {word}`, or stop it"
+                    "node {label} is not a member: if it is new, {add}; if it was removed, stop it"
                 )
             };
             Some(Waiting { node, advice })

@@ -11,6 +11,7 @@ fn one_command_each_grows_repairs_and_shrinks_a_cluster() {
     let advice = "run `synod-ctl members add orders-3`";
     cluster.until("members", |it| it.err.contains(advice));
     cluster.says("status --check", 0, advice);
+    cluster.says("status", 0, "if it was removed, stop it");
     cluster.says("members add orders-3", 0, "node orders-3 votes now");
     let _fourth = fourth();
 
@@ -62,6 +63,8 @@ fn one_address_serves_every_command_and_all_show_names() {
     cluster.says("backup verify monday", 0, "the cluster orders");
     let foreign = "--cluster-name billing status";
     cluster.says(foreign, 1, "of the cluster \"orders\"");
+    let unnamed = "--tls-cert c --tls-key k --tls-authorities a status";
+    cluster.says(unnamed, 2, "TLS needs --cluster-name or --cluster-id");
     cluster.says("--cluster a:1 members --cluster b:1", 2, "given twice");
     cluster.says("--cluster nowhere status", 2, "--cluster \"nowhere\"");
 
