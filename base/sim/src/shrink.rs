@@ -78,9 +78,11 @@ pub(crate) fn shrink(player: &dyn Player, seed: u64, effort: ShrinkBudget) -> Op
     shrinker.classes();
     shrinker.debug();
     let Shrinker { best, runs, .. } = shrinker;
+    let schedule = Schedule::only(best.incidents.iter().copied());
+    let traced = replay(player, seed, &schedule, 1).err();
     Some(Shrunk {
-        schedule: Schedule::only(best.incidents.iter().copied()),
-        failure: best,
+        failure: traced.unwrap_or(best),
+        schedule,
         before,
         runs,
     })
@@ -113,7 +115,8 @@ impl Shrinker<'_> {
     fn fails_with(&mut self, incidents: &[Incident]) -> bool {
         self.runs += 1;
         let schedule = Schedule::only(incidents.iter().copied());
-        match replay(self.player, self.seed, &schedule, 1) {
+        // No trace: even to keep one step, a run would format all of them.
+        match replay(self.player, self.seed, &schedule, 0) {
             Err(failure)
                 if failure.breach.rule == self.rule
                     && failure.incidents.len() < self.best.incidents.len() =>
