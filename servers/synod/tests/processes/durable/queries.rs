@@ -153,7 +153,11 @@ async fn a_query_beyond_its_deadline_names_the_cause() {
 
 #[tokio::test]
 async fn requests_avoid_a_leader_that_a_query_holds_up() {
+    // One cluster at a time. All of them together can keep the test's only thread so busy that they
+    // hold elections, and a request that has tried each node in vain waits behind the query.
+    let thread = futures::lock::Mutex::new(());
     on_all(async |protocol| {
+        let _alone = thread.lock().await;
         let lab = Lab::on(protocol, 3, 0, |_| Handle::current()).await;
         let (report, at) = lab.report(&lab.remote).await;
         assert_eq!(lab.remote.query(&()).await.unwrap(), "v1 a");
