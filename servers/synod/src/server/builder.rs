@@ -134,6 +134,7 @@ impl ServerBuilder {
 
     /// Sets whether an empty directory founds a new cluster together with the peers. A directory with data is always
     /// continued. Default: `false`, so that a wrong path or a missing mount is an error.
+    /// This is for numbered nodes. Named nodes found a cluster when all their directories are empty.
     pub fn found(mut self, is_first_start: bool) -> Self {
         self.settings.found = is_first_start;
         self
