@@ -203,13 +203,22 @@ stage_fuzz_inputs() {
     cargo run --manifest-path dev/fuzz/Cargo.toml --example replay --no-default-features
 }
 
+# The part of `long` that fits into the run of each commit: Raft, Paxos and ZAB, without the modules that hunt planted bugs.
+stage_long_consensus() {
+    long_tests --package=synod-{paxos,raft,zab} -- --skip planted::
+}
+
+# `cargo long-tests` under the name of the profile `test`. Under another name, cargo builds all foreign crates again.
+long_tests() {
+    # One unit for each crate lets the compiler inline across modules.
+    checked cargo test --test long --no-fail-fast \
+        --config profile.test.opt-level=2 --config profile.test.codegen-units=1 \
+        --config 'profile.test.package."*".opt-level=0' "$@"
+}
+
 # The explorations, each campaign on fresh seeds, and the hunts for planted bugs.
 stage_long() {
-    # This is `cargo long-tests` under the name of the profile `test`. Under another name, cargo builds all foreign crates again.
-    # One unit for each crate lets the compiler inline across modules.
-    checked cargo test --workspace --test long --no-fail-fast \
-        --config profile.test.opt-level=2 --config profile.test.codegen-units=1 \
-        --config 'profile.test.package."*".opt-level=0'
+    long_tests --workspace
 }
 
 # 500 clusters on other seeds, for each campaign that names rare events. So many clusters must reach those events.
