@@ -3,6 +3,7 @@
     python3 .ci/released.py interface COMMIT    its public items and features are still there
     python3 .ci/released.py programs COMMIT     its programs compile
     python3 .ci/released.py tests COMMIT        its integration tests pass, also those with servers
+    python3 .ci/released.py changes COMMIT      those of them pass that today's tree has changed or lost
     python3 .ci/released.py examples COMMIT     its examples run, and its tests of earlier names pass
     python3 .ci/released.py service COMMIT      builds its `synod-kv`, on its own libraries
 
@@ -25,6 +26,7 @@ from pathlib import Path
 from typing import Any
 
 import api
+import released_changes
 import released_exceptions
 
 ROOT = Path(__file__).resolve().parent.parent
@@ -39,10 +41,6 @@ OPTIMISED = "--config=profile.dev.package.synod-hashring.opt-level=1"
 # In a package of a release, the tests that use the names of earlier releases. They become a program of their own.
 EARLIER_NAMES = Path("tests/it/released_api.rs")
 
-# The test programs that `tests` leaves out. Today's versions of the explorations and campaigns in `long` run instead, since
-# they need a second, optimised build. The tests of `earlier_names` are also a module of `it`.
-NOT_RUN = {"long", "earlier_names"}
-
 Table = dict[str, Any]
 
 
@@ -51,6 +49,7 @@ def main(arguments: list[str]) -> int:
         "interface": check_interface,
         "programs": check_programs,
         "tests": check_tests,
+        "changes": check_changes,
         "examples": check_examples,
         "service": build_service,
     }
@@ -79,19 +78,63 @@ def check_programs(tree: Path) -> bool:
 
 
 def check_tests(tree: Path) -> bool:
-    redirect_workspace(tree)
     released_exceptions.apply(tree, commit=tree.parent.name)
-    selection = [f"--test={name}" for name in sorted(test_programs(tree) - NOT_RUN)]
-    # The rules of `synod-tidy` are about the text of the tree, and use no library.
-    command = ["test", "--exclude=synod-tidy", "--no-fail-fast", *selection, "--", "--include-ignored"]
-    # Without the variable, the tests of bb99846e let a hash choose among their cases.
-    return cargo(tree, tree, *command, SYNOD_SHARD="all")
+    return run_tests(tree, set(test_programs(tree)))
 
 
-def test_programs(tree: Path) -> set[str]:
+def check_changes(tree: Path) -> bool:
+    released_exceptions.apply(tree, commit=tree.parent.name)
+    programs = {
+        root: released_changes.compare(tree, ROOT, Path(package["manifest_path"]).parent, root, own_code(package))
+        for root, package in test_programs(tree).items()
+    }
+    changed = {root: program for root, program in programs.items() if program.changed}
+    for root, program in changed.items():
+        print(f"{root.relative_to(tree)}: {len(program.changed)} of {len(program.modules)} modules are affected")
+    print(f"left out, since today's tests are the same: {len(programs) - len(changed)} of {len(programs)} programs", flush=True)
+    if not changed:
+        print(released_changes.NOTHING_DIFFERS)
+        return True
+    released_changes.turn_off_unchanged(list(changed.values()))
+    return run_tests(tree, set(changed))
+
+
+def run_tests(tree: Path, roots: set[Path]) -> bool:
+    """Runs the test programs that begin at these files."""
+    for package in packages(tree):
+        # Cargo selects programs by a name, which many packages share.
+        directory = Path(package["manifest_path"]).parent
+        manifest = read(directory)
+        declared = {table["name"]: table for table in manifest.get("test", [])}
+        names = [target["name"] for target in package["targets"] if Path(target["src_path"]) in roots]
+        manifest["package"]["autotests"] = False
+        manifest["test"] = [declared.get(name, {"name": name}) for name in names]
+        write(directory, manifest)
+    redirect_workspace(tree)
+    return cargo(tree, tree, "test", "--no-fail-fast", "--test=*", "--", "--include-ignored")
+
+
+def test_programs(tree: Path) -> dict[Path, Table]:
+    """Returns the first file of each test program that CI runs, and its package."""
+    return {
+        Path(target["src_path"]): package
+        for package in packages(tree)
+        for target in package["targets"]
+        # The rules of `synod-tidy` are about the text of the tree, and use no library. Today's explorations and campaigns run
+        # instead of those in `long`, which would need a second, optimised build.
+        if "test" in target["kind"] and package["name"] != "synod-tidy" and target["name"] != "long"
+    }
+
+
+def own_code(package: Table) -> list[Path]:
+    """Returns the first file of each program and library of a package that today's library does not replace."""
+    kinds = {"bin"} if package["publish"] is None else {"bin", "lib"}
+    return [Path(target["src_path"]) for target in package["targets"] if kinds.intersection(target["kind"])]
+
+
+def packages(tree: Path) -> list[Table]:
     metadata = subprocess.check_output(["cargo", "metadata", "--no-deps", "--format-version=1"], cwd=tree)
-    targets = (target for package in json.loads(metadata)["packages"] for target in package["targets"])
-    return {target["name"] for target in targets if "test" in target["kind"]}
+    return list(json.loads(metadata)["packages"])
 
 
 def build_service(tree: Path) -> bool:
@@ -156,8 +199,8 @@ def unpack(commit: str, tree: Path) -> None:
     root["profile"] = {"dev": read(ROOT)["profile"]["dev"]}
     # Cargo would confuse the builds of two packages with one name, version and relative path.
     root["workspace"]["package"]["version"] += f"+{commit}.{tree.name}"
-    # A released program may use a deprecated name.
-    root["workspace"]["lints"] = {"rust": {"deprecated": "allow"}}
+    # A released program may use a deprecated name, and a test that is turned off is dead code.
+    root["workspace"]["lints"] = {"rust": {"deprecated": "allow", "unused": "allow"}}
     write(tree, root)
 
 

@@ -51,11 +51,10 @@ released_service() {
     python3 .ci/released.py service "$1" >&2 && say "$CARGO_TARGET_DIR/released/$1/service/target/debug/synod-kv"
 }
 
-# The integration tests of the newest release pass on today's libraries.
+# The integration tests of the newest release pass on today's libraries. Those that today's tree has unchanged have run already.
 stage_released_tests() {
     install_programs
-    # As in today's `under_memory_cap`, which has the reason.
-    MALLOC_ARENA_MAX=1 checked python3 .ci/released.py tests "$newest"
+    checked python3 .ci/released.py changes "$newest"
 }
 
 # The other command that README.md tells a newcomer to type, and what it must say. The program is the one
@@ -281,6 +280,12 @@ stage_tla() {
     cargo build --workspace --example tla_trace
     PATH=$root/bin:$PATH python3 raft/spec/check.py traces models mutations bugs \
         --exporter "$CARGO_TARGET_DIR/debug/examples/tla_trace"
+}
+
+# Each integration test of the newest release, in case `released_tests` has overlooked a change.
+stage_all_released_tests() {
+    install_programs
+    checked python3 .ci/released.py tests "$newest"
 }
 
 # All programs of each release compile against today's libraries, with all features.
