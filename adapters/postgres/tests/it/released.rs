@@ -28,7 +28,17 @@ pub(crate) async fn the_tables_of_bb99846e_are_continued(server: &mut TestServer
     let first_message = 0x4415_f6d4_f0d9_4e0d_b56c_c552_e5f5_a7fb;
     continue_tables(server, "bb99846e", first_message).await;
     change_log(server, 9_827_053_498_597_345_897, 2).await;
+    free_lock(server).await;
+}
 
+pub(crate) async fn the_tables_of_845aac3e_are_continued(server: &mut TestServer) {
+    let first_message = 0x3dd6_d4d6_6e42_47b4_a9bc_6bbd_c2ea_54d6;
+    continue_tables(server, "845aac3e", first_message).await;
+    change_log(server, 11_338_401_864_203_052_244, 2).await;
+    free_lock(server).await;
+}
+
+async fn free_lock(server: &TestServer) {
     let locks = open(store(&config(server)));
     let free = locks.try_acquire("free", LONG).await.unwrap();
     assert!(free.fence().token() > Token(9));

@@ -35,6 +35,7 @@ pub(crate) async fn a_holder_keeps_its_lock_and_tokens_grow() {
     locks("4cfb0ae", Token(7_258_118_402_860_702)).await;
     locks("d84831b1", Token(7_258_118_400_878_294)).await;
     locks("bb99846e", Token(7_258_118_401_250_646)).await;
+    locks("845aac3e", Token(7_258_118_401_432_741)).await;
 }
 
 async fn locks(commit: &str, token: Token) {
@@ -55,7 +56,18 @@ async fn locks(commit: &str, token: Token) {
 }
 
 pub(crate) async fn a_primary_misses_the_replica_that_it_has_had() {
-    let redis = restore("bb99846e").await;
+    let refusal = "hears 0 of its 1 replicas";
+    let redis = restore_replicas("bb99846e").await;
+    strict(&redis.url()).refuses(refusal).await;
+    end_quarantine(&redis.url()).await;
+
+    // This count has the mark "stopped", which also binds a client with the default settings.
+    let redis = restore_replicas("845aac3e").await;
+    Direct::new(&redis.url()).refuses(refusal).await;
+}
+
+async fn restore_replicas(release: &str) -> Redis {
+    let redis = restore(release).await;
     // The count belongs to one process of the server, which outlasts an upgrade of its clients.
     let recorded: String = redis.query("HGET synod:server id");
     let info: redis::InfoDict = redis.query("INFO server");
@@ -63,11 +75,7 @@ pub(crate) async fn a_primary_misses_the_replica_that_it_has_had() {
     let count: String = redis.query("HGET synod:server replicas");
     let count = count.replace(&recorded, &present);
     redis.run_with("HSET synod:server replicas", count.as_bytes());
-
-    strict(&redis.url())
-        .refuses("hears 0 of its 1 replicas")
-        .await;
-    end_quarantine(&redis.url()).await;
+    redis
 }
 
 /// Returns a clock a minute after the recording, because usage ends with time.
@@ -84,6 +92,7 @@ pub(crate) async fn limiters_keep_their_usage() {
     limits("4cfb0ae").await;
     limits("d84831b1").await;
     limits("bb99846e").await;
+    limits("845aac3e").await;
 }
 
 async fn limits(release: &str) {
@@ -104,7 +113,7 @@ async fn limits(release: &str) {
 }
 
 pub(crate) async fn a_raised_bucket_keeps_its_mark() {
-    for release in ["d84831b1", "bb99846e"] {
+    for release in ["d84831b1", "bb99846e", "845aac3e"] {
         let redis = restore(release).await;
         let store = in_virtual_time(&redis, &clock_for(&redis), ("", ""));
         let limiter = limiter(store, Quota::token_bucket(1000, PERIOD), Outage::Refuse);
@@ -116,7 +125,12 @@ pub(crate) async fn a_raised_bucket_keeps_its_mark() {
 }
 
 pub(crate) async fn a_bucket_remembers_a_step_of_the_clock() {
-    let redis = restore("bb99846e").await;
+    stepped_bucket("bb99846e").await;
+    stepped_bucket("845aac3e").await;
+}
+
+async fn stepped_bucket(release: &str) {
+    let redis = restore(release).await;
     let store = in_virtual_time(&redis, &clock_for(&redis), ("", ""));
     let quota = Quota::token_bucket(10, Duration::from_secs(100));
     let limiter = limiter(store, quota, Outage::Refuse);

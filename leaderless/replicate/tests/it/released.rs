@@ -18,7 +18,7 @@ use tempfile::TempDir;
 
 use crate::server::{LIMIT, join};
 
-const RELEASES: [&str; 2] = ["d84831b1", "bb99846e"];
+const RELEASES: [&str; 3] = ["d84831b1", "bb99846e", "845aac3e"];
 
 fn directories(release: &str, name: &str) -> TempDir {
     let root = TempDir::new().unwrap();
@@ -60,7 +60,12 @@ async fn values(root: TempDir) {
 /// Only the starts in both journals show that the copy is older. It cannot fill without "c".
 #[tokio::test]
 async fn a_peer_recognises_an_older_copy() {
-    let root = directories("bb99846e", "copy");
+    for release in ["bb99846e", "845aac3e"] {
+        older_copy(directories(release, "copy")).await;
+    }
+}
+
+async fn older_copy(root: TempDir) {
     let listeners = [(); 3].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
     let silent = listeners.each_ref().map(|it| it.local_addr().unwrap());
     let list = |a, b| format!("a={a}, b={b}, c={}", silent[2]).parse().unwrap();

@@ -22,14 +22,15 @@ use crate::fake::{Command, Disk};
 use crate::support::*;
 
 /// The releases with a recorded cluster, its file, and whether its nodes have names.
-const CLUSTERS: [(&str, &str, bool); 3] = [
+const CLUSTERS: [(&str, &str, bool); 4] = [
     ("4cfb0ae", "logs.txt", false),
     ("d84831b1", "named.txt", true),
     ("bb99846e", "named.txt", true),
+    ("845aac3e", "named.txt", true),
 ];
 
 /// The releases with named nodes, durable states, stores and journals.
-pub(crate) const LATER: [&str; 2] = ["d84831b1", "bb99846e"];
+pub(crate) const LATER: [&str; 3] = ["d84831b1", "bb99846e", "845aac3e"];
 
 /// So long that no unit returns during a test.
 const PERIOD: Duration = Duration::from_hours(100 * 24);
@@ -132,9 +133,19 @@ async fn a_directory_keeps_the_name_of_its_node() {
 /// The copy has a later start than its peers know, so only its own mark shows that it is older.
 #[tokio::test]
 async fn an_older_copy_abstains_until_it_has_caught_up() {
-    let recording = recorded!("bb99846e", "voters.txt");
+    join_all(["bb99846e", "845aac3e"].map(|release| abstains(release, "copy"))).await;
+}
+
+/// Node 2 stopped before the lost record was written, so only node 3 knows of the loss.
+#[tokio::test]
+async fn a_node_with_a_cut_log_abstains_until_it_has_caught_up() {
+    join_all(["cut", "marked"].map(|name| abstains("845aac3e", name))).await;
+}
+
+async fn abstains(release: &str, name: &str) {
+    let recording = recorded!(release, "voters.txt");
     join_all(PROTOCOLS.map(async |protocol| {
-        let cluster = Cluster::unpack(&recording, &format!("copy/{protocol}"), true);
+        let cluster = Cluster::unpack(&recording, &format!("{name}/{protocol}"), true);
         let starts = [3, 2].map(|id| serve(cluster.node(id).protocol(protocol)));
         let servers = soon(join_all(starts)).await;
         let admin = cluster.client().build_admin().unwrap();
@@ -149,7 +160,11 @@ async fn an_older_copy_abstains_until_it_has_caught_up() {
 
 #[tokio::test]
 async fn a_voter_with_most_of_the_weight_leads_alone() {
-    let recording = recorded!("bb99846e", "voters.txt");
+    join_all(["bb99846e", "845aac3e"].map(weights)).await;
+}
+
+async fn weights(release: &str) {
+    let recording = recorded!(release, "voters.txt");
     join_all([Protocol::Raft, Protocol::Zab].map(async |protocol| {
         let cluster = Cluster::unpack(&recording, &format!("weights/{protocol}"), true);
         let heavy = soon(serve(cluster.node(1).protocol(protocol))).await;
@@ -218,7 +233,11 @@ async fn durable_state(release: &str) {
 /// The founder would stop if the cluster had no origin, or one with another digest.
 #[tokio::test]
 async fn a_late_founder_with_the_imported_rows_is_accepted() {
-    let recording = recorded!("bb99846e", "import.txt");
+    join_all(["bb99846e", "845aac3e"].map(late_founder)).await;
+}
+
+async fn late_founder(release: &str) {
+    let recording = recorded!(release, "import.txt");
     let site = Site::new(3);
     unpack(&recording, "logs", site.root.path());
     let late = Disk::default();
@@ -257,7 +276,12 @@ async fn a_store_keeps_its_records() {
 
 #[tokio::test]
 async fn holders_keep_their_locks_and_tokens_grow() {
-    let tokens = [("4cfb0ae", 5, 6), ("d84831b1", 4, 6), ("bb99846e", 4, 33)];
+    let tokens = [
+        ("4cfb0ae", 5, 6),
+        ("d84831b1", 4, 6),
+        ("bb99846e", 4, 33),
+        ("845aac3e", 4, 8),
+    ];
     join_all(tokens.map(|(release, early, late)| locks(release, Token(early), Token(late)))).await;
 }
 
@@ -282,7 +306,7 @@ async fn locks(release: &str, early: Token, late: Token) {
 
 #[tokio::test]
 async fn limiters_keep_their_usage() {
-    join_all(["4cfb0ae", "d84831b1", "bb99846e"].map(limits)).await;
+    join_all(["4cfb0ae", "d84831b1", "bb99846e", "845aac3e"].map(limits)).await;
 }
 
 async fn limits(release: &str) {

@@ -19,6 +19,11 @@ pub(crate) async fn the_tables_of_bb99846e_are_continued(stock: &mut Stock) {
     continue_tables(stock, "bb99846e", dead_letter, 0x225f_15af_6bfb_4901).await;
 }
 
+pub(crate) async fn the_tables_of_845aac3e_are_continued(stock: &mut Stock) {
+    let dead_letter = 0x9a9d_ca8c_027e_3d8e_fc77_ca6f_b846_c7bc;
+    continue_tables(stock, "845aac3e", dead_letter, 0x5ff2_a1a0_b809_6e89).await;
+}
+
 async fn continue_tables(stock: &mut Stock, release: &str, dead_letter: u128, counter: u128) {
     stock.run(&recorded!(release, "database.sql")).await;
     let tables = Tables::create(stock, DEFAULTS).await;
