@@ -115,7 +115,7 @@ const FOREIGN: &[&str] = &[
 ];
 
 /// Further crates for [`TOP`]: the encoding of typed values, and sockets.
-const FOREIGN_AT_TOP: &[&str] = &["rmp-serde", "serde", "serde_ignored", "socket2"];
+const FOREIGN_AT_TOP: &[&str] = &["rmp-serde", "serde", "socket2"];
 
 /// Further crates for [`PROGRAM`]: arguments, the dashboard, JSON and the runtime.
 const FOREIGN_IN_PROGRAM: &[&str] = &["clap", "ratatui", "serde_json", "tokio"];

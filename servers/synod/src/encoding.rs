@@ -90,6 +90,7 @@
 //! repeats the decoding up to 32 times, and ignores the order of the fields that it does not reach.
 //! A state whose sequences are all declared has none of these costs.
 
+mod leaf;
 mod order;
 mod reader;
 pub(crate) mod reading;
@@ -104,7 +105,7 @@ use std::fmt::Debug;
 use bytes::Bytes;
 use rmp_serde::encode::Error;
 use serde::Serialize;
-use serde::de::DeserializeOwned;
+use serde::de::{Deserialize as _, DeserializeOwned, IgnoredAny};
 
 use order::Trial;
 pub use order::{list, set};
@@ -224,7 +225,7 @@ pub fn decode_state<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, EncodingErro
 pub(crate) fn decode_result<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, EncodingError> {
     match bytes {
         [FAILURE, why @ ..] => Err(EncodingError(printable(&String::from_utf8_lossy(why)))),
-        _ => read(&mut open::<T>(bytes, MAX_DEPTH)?),
+        _ => read(&mut open(bytes, MAX_DEPTH, type_name::<T>())?),
     }
 }
 
@@ -235,7 +236,7 @@ pub(crate) fn decode_result<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Enco
 /// that serde buffers or that currently omits a field by `skip_serializing_if`.
 pub(crate) fn skipping_type<T: Serialize + DeserializeOwned>(state: &T) -> Option<&'static str> {
     let writer = write(state, Mode::Audit, MAX_STATE_DEPTH).ok()?;
-    let mut reader = open::<T>(&writer.out, MAX_STATE_DEPTH).ok()?;
+    let mut reader = open(&writer.out, MAX_STATE_DEPTH, "").ok()?;
     reader.omitted = Some(&writer.omitted);
     read::<T>(&mut reader).ok()?;
     reader.skipping
@@ -267,7 +268,7 @@ pub(crate) fn may_have_nested_option(bytes: &[u8]) -> bool {
 /// Returns an encoded value as a short, printable text that resembles JSON.
 pub(crate) fn describe(bytes: &[u8]) -> String {
     let mut text = String::new();
-    let shown = open::<()>(bytes, 0).map(|mut reader| show(&mut reader, &mut text));
+    let shown = open(bytes, 0, "").map(|mut reader| show(&mut reader, &mut text));
     if shown != Ok(Some(())) || text.len() > DESCRIPTION_CHARS {
         text.truncate(text.floor_char_boundary(DESCRIPTION_CHARS - 3));
         text += "...";
@@ -305,11 +306,12 @@ fn unencodable(name: &str, error: &Error, depth: usize) -> EncodingError {
     EncodingError(format!("cannot encode {name}: {error}{rule}"))
 }
 
-/// Checks the format, and returns a deserializer. Errors name the type `T`.
-fn open<T>(bytes: &[u8], levels: usize) -> Result<Reader<'_>, EncodingError> {
+/// Checks the format, and returns a deserializer. An error has the `name` of the expected type.
+#[inline]
+fn open<'a>(bytes: &'a [u8], levels: usize, name: &str) -> Result<Reader<'a>, EncodingError> {
     let [FORMAT, rest @ ..] = bytes else {
         let why = format!("the format is {:?}, not {FORMAT}", bytes.first());
-        return Err(undecodable::<T>(why));
+        return Err(undecodable(name, &why));
     };
     Ok(Reader {
         rest,
@@ -319,34 +321,68 @@ fn open<T>(bytes: &[u8], levels: usize) -> Result<Reader<'_>, EncodingError> {
 }
 
 fn read<T: DeserializeOwned>(reader: &mut Reader<'_>) -> Result<T, EncodingError> {
-    let value = T::deserialize(&mut *reader).map_err(undecodable::<T>)?;
-    match reader.rest.len() {
-        0 => Ok(value),
-        excess => Err(undecodable::<T>(format!("excess bytes: {excess}"))),
-    }
+    let why = match T::deserialize(&mut *reader) {
+        Ok(value) if reader.rest.is_empty() => return Ok(value),
+        Ok(_) => format!("excess bytes: {}", reader.rest.len()),
+        Err(error) => error.to_string(),
+    };
+    Err(undecodable(type_name::<T>(), &why))
 }
 
 /// Reads a value, and refuses unknown fields.
 fn read_strictly<T: DeserializeOwned>(bytes: &[u8], levels: usize) -> Result<T, EncodingError> {
-    let mut reader = open::<T>(bytes, levels)?;
-    let value = read(&mut reader)?;
-    if !reader.has_ignored {
-        return Ok(value);
+    let mut reader = open(bytes, levels, type_name::<T>())?;
+    match (read(&mut reader), reader.ignored_at) {
+        (Ok(_), Some(rest)) => Err(undecodable(type_name::<T>(), &unknown_field(bytes, rest))),
+        (result, _) => result,
     }
-    drop(value);
-    // `serde_ignored` copies every key, so it runs only to name the field.
-    let mut unknown = None;
-    let _: Result<T, _> = serde_ignored::deserialize(&mut open::<T>(bytes, levels)?, |path| {
-        unknown.get_or_insert_with(|| format!("unknown field `{path}`"));
-    });
-    // `serde_ignored` does not look into keys.
-    let why = unknown.unwrap_or_else(|| "unknown field in the key of a map".into());
-    Err(undecodable::<T>(why))
+}
+
+/// Names the field whose value begins `rest` bytes before the end.
+fn unknown_field(bytes: &[u8], rest: usize) -> String {
+    match path_to(bytes, rest).as_deref() {
+        Some([field]) => format!("unknown field `{field}`"),
+        Some(path @ [.., field]) => format!("unknown field `{field}` at `{}`", path.join(".")),
+        Some([]) => "the type ignores the value".into(),
+        None => "unknown field in the key of a map".into(),
+    }
+}
+
+/// Returns the keys and positions that lead to the value which begins `rest` bytes before the end.
+/// Fails if that value is a part of a key.
+fn path_to(bytes: &[u8], rest: usize) -> Option<Vec<String>> {
+    let mut reader = open(bytes, MAX_STATE_DEPTH, "").ok()?;
+    let mut path = Vec::new();
+    while reader.rest.len() > rest {
+        let is_map = match reader.raw_head().ok()? {
+            Head::Map(_) => true,
+            Head::Seq(_) => false,
+            Head::Some | Head::Leaf(_) => continue,
+        };
+        for position in 0_usize.. {
+            let key = reader.rest;
+            if is_map {
+                IgnoredAny::deserialize(&mut reader).ok()?;
+            }
+            let value = reader.rest;
+            IgnoredAny::deserialize(&mut reader).ok()?;
+            if reader.rest.len() < rest {
+                let mut step = position.to_string();
+                if is_map {
+                    step = describe(&[&[FORMAT], &key[..key.len() - value.len()]].concat());
+                }
+                path.push(step.trim_matches('"').into());
+                reader.rest = value;
+                break;
+            }
+        }
+    }
+    (reader.rest.len() == rest).then_some(path)
 }
 
 /// Appends the next value to `text`. Fails if the value is incomplete or the text is full.
 fn show(reader: &mut Reader<'_>, text: &mut String) -> Option<()> {
-    let (open, parts, separators, close) = match reader.head().ok()? {
+    let (open, parts, separators, close) = match reader.raw_head().ok()? {
         _ if text.len() > DESCRIPTION_CHARS => return None,
         Head::Leaf(leaf) => (&*show_leaf(leaf), 0, ["", ""], ""),
         Head::Some => ("Some(", 1, ["", ""], ")"),
@@ -373,9 +409,8 @@ fn show_as<T: DeserializeOwned + Debug>(leaf: &[u8]) -> Option<String> {
     Some(format!("{:?}", rmp_serde::from_slice::<T>(leaf).ok()?))
 }
 
-fn undecodable<T>(why: impl ToString) -> EncodingError {
-    let why = printable(&why.to_string());
-    EncodingError(format!("cannot decode {}: {why}", type_name::<T>()))
+fn undecodable(name: &str, why: &str) -> EncodingError {
+    EncodingError(format!("cannot decode {name}: {}", printable(why)))
 }
 
 /// Shortens a text that quotes the input, and replaces its control characters.

@@ -1,18 +1,28 @@
-//! The deserializer. It reads the structure of a value, and leaves the rest to `rmp_serde`, which
-//! can neither look ahead for [`SOME`] nor count the levels of enums.
+//! The deserializer. It reads what `rmp_serde` reads, but also looks ahead for [`SOME`] and counts
+//! the levels of enums.
+//!
+//! The compiler copies the `Deserialize` of an application's types for each deserializer that they
+//! can meet, and each generic method here for each of those types. So every part of a value goes
+//! through the one [`Reader`], and the generic methods only call the visitor.
 
 use std::any::type_name;
 use std::collections::BTreeSet;
 
 use rmp_serde::MSGPACK_EXT_STRUCT_NAME;
-use rmp_serde::decode::{Deserializer as Plain, Error, Error::DepthLimitExceeded};
-use serde::de::value::MapAccessDeserializer;
-use serde::de::{self, DeserializeSeed, Deserializer, Error as _, SeqAccess, Visitor};
+use rmp_serde::decode::{Error, Error::DepthLimitExceeded};
+use serde::de::value::{MapAccessDeserializer, SeqDeserializer, U32Deserializer};
+use serde::de::{
+    self, DeserializeSeed, Deserializer, EnumAccess, Error as _, IgnoredAny, SeqAccess, Visitor,
+};
 
+use super::leaf::Leaf;
 use super::{NIL, SOME};
 
 type Result<T> = std::result::Result<T, Error>;
 type Names = &'static [&'static str];
+
+/// The empty sequence, which may be a unit struct.
+const EMPTY: u8 = 0x90;
 
 /// A deserializer that limits the depth, and notes where the type and the bytes do not match.
 #[derive(Default)]
@@ -20,8 +30,8 @@ pub(super) struct Reader<'de> {
     pub(super) rest: &'de [u8],
     /// The levels that the next value may have, including its own.
     pub(super) levels: usize,
-    /// Whether serde has ignored a value, as it does for an unknown field.
-    pub(super) has_ignored: bool,
+    /// The length of `rest` when serde first ignored a value, as it does for an unknown field.
+    pub(super) ignored_at: Option<usize>,
     /// The variants of the latest enum.
     pub(super) variants: Names,
     /// The fields that `skip_serializing_if` has omitted. Setting them starts the search for
@@ -34,9 +44,9 @@ pub(super) struct Reader<'de> {
 }
 
 /// The beginning of a value.
-pub(super) enum Head<'de> {
-    /// A whole value without parts.
-    Leaf(&'de [u8]),
+pub(super) enum Head<L> {
+    /// A whole value without parts, as bytes or as a [`Leaf`].
+    Leaf(L),
     Some,
     Seq(usize),
     Map(usize),
@@ -45,6 +55,7 @@ pub(super) enum Head<'de> {
 /// The parts of a value.
 struct Items<'a, 'de> {
     reader: &'a mut Reader<'de>,
+    len: usize,
     left: usize,
     align: usize,
     /// The size of the values in memory, each with the most padding that `align` allows.
@@ -54,39 +65,89 @@ struct Items<'a, 'de> {
 impl<'de> Reader<'de> {
     /// Reads a leaf, or the header of another value.
     #[cfg_attr(not(debug_assertions), inline(always))]
-    pub(super) fn head(&mut self) -> Result<Head<'de>> {
+    fn head(&mut self) -> Result<Head<Leaf<'de>>> {
         let start = self.rest;
-        let marker = usize::from(self.take(1)?[0]);
-        let len = match marker {
+        let [marker] = self.array()?;
+        Ok(Head::Leaf(match marker {
+            0x00..=0x7f => Leaf::U8(marker),
+            0xa0..=0xbf => Leaf::Str(str::from_utf8(self.take(usize::from(marker - 0xa0))?)?),
             0x92 if start.starts_with(SOME) => {
                 return self.take(SOME.len() - 1).and(Ok(Head::Some));
             }
-            0x80..=0x8f => return Ok(Head::Map(marker - 0x80)),
-            0x91..=0x9f => return Ok(Head::Seq(marker - 0x90)),
+            0x80..=0x8f => return Ok(Head::Map(usize::from(marker - 0x80))),
+            0x90..=0x9f => return Ok(Head::Seq(usize::from(marker - 0x90))),
             0xdc..=0xdd => return self.length(2 << (marker - 0xdc)).map(Head::Seq),
             0xde..=0xdf => return self.length(2 << (marker - 0xde)).map(Head::Map),
-            // These leaves count as containers in `rmp_serde`, and so in earlier releases.
-            0x90 | 0xc7..=0xc9 | 0xd4..=0xd8 if self.levels == 1 => return Err(DepthLimitExceeded),
-            // Strings, and bytes.
-            0xa0..=0xbf => marker - 0xa0,
-            0xd9..=0xdb => self.length(1 << (marker - 0xd9))?,
-            0xc4..=0xc6 => self.length(1 << (marker - 0xc4))?,
-            // Extension values, with a byte for their type.
-            0xc7..=0xc9 => self.length(1 << (marker - 0xc7))?.saturating_add(1),
-            0xd4..=0xd8 => (1 << (marker - 0xd4)) + 1,
-            // Numbers.
-            0xca..=0xd3 => 1 << (marker % 4),
-            // Also the empty sequence, which may be a unit struct.
-            _ => 0,
+            0xd9..=0xdb => Leaf::Str(str::from_utf8(self.counted(1 << (marker - 0xd9))?)?),
+            0xc4..=0xc6 => Leaf::Bytes(self.counted(1 << (marker - 0xc4))?),
+            0xc7..=0xc9 | 0xd4..=0xd8 => self.extension(marker)?,
+            NIL => Leaf::Nil,
+            0xc1 => return Err(Error::custom("the marker 0xc1 is reserved")),
+            0xc2 | 0xc3 => Leaf::Bool(marker == 0xc3),
+            0xca => Leaf::F32(f32::from_be_bytes(self.array()?)),
+            0xcb => Leaf::F64(f64::from_be_bytes(self.array()?)),
+            0xcc => Leaf::U8(u8::from_be_bytes(self.array()?)),
+            0xcd => Leaf::U16(u16::from_be_bytes(self.array()?)),
+            0xce => Leaf::U32(u32::from_be_bytes(self.array()?)),
+            0xcf => Leaf::U64(u64::from_be_bytes(self.array()?)),
+            0xd0 => Leaf::I8(i8::from_be_bytes(self.array()?)),
+            0xd1 => Leaf::I16(i16::from_be_bytes(self.array()?)),
+            0xd2 => Leaf::I32(i32::from_be_bytes(self.array()?)),
+            0xd3 => Leaf::I64(i64::from_be_bytes(self.array()?)),
+            0xe0..=0xff => Leaf::I8(marker.cast_signed()),
+        }))
+    }
+
+    /// Reads as [`head`](Self::head) does, but returns the bytes of a leaf or of [`EMPTY`].
+    pub(super) fn raw_head(&mut self) -> Result<Head<&'de [u8]>> {
+        let start = self.rest;
+        Ok(match self.head()? {
+            Head::Seq(len) if start[0] != EMPTY => Head::Seq(len),
+            Head::Leaf(_) | Head::Seq(_) => Head::Leaf(&start[..start.len() - self.rest.len()]),
+            Head::Some => Head::Some,
+            Head::Map(len) => Head::Map(len),
+        })
+    }
+
+    fn extension(&mut self, marker: u8) -> Result<Leaf<'de>> {
+        // An extension value counts as a container in `rmp_serde`, and so in earlier releases.
+        if self.levels == 1 {
+            return Err(DepthLimitExceeded);
+        }
+        let len = match marker {
+            0xd4.. => 1 << (marker - 0xd4),
+            _ => self.length(1 << (marker - 0xc7))?,
         };
-        self.take(len)?;
-        Ok(Head::Leaf(&start[..start.len() - self.rest.len()]))
+        let kind = i8::from_be_bytes(self.array()?);
+        Ok(Leaf::Extension(kind, self.take(len)?))
+    }
+
+    /// Reads the next value if it is an integer, or has the form of one of 128 bits.
+    fn wide_integer(&mut self) -> Result<Option<i128>> {
+        if let [0x00..=0x7f | 0xc4 | 0xcc..=0xd3 | 0xe0..=0xff, ..] = self.rest
+            && let Head::Leaf(leaf) = self.raw_head()?
+        {
+            return rmp_serde::from_slice(leaf).map(Some);
+        }
+        Ok(None)
     }
 
     #[inline]
     fn take(&mut self, len: usize) -> Result<&'de [u8]> {
-        let taken = self.rest.split_off(..len);
-        taken.ok_or_else(|| Error::custom("the value is incomplete"))
+        self.rest.split_off(..len).ok_or_else(incomplete)
+    }
+
+    #[inline]
+    fn array<const N: usize>(&mut self) -> Result<[u8; N]> {
+        let (array, rest) = self.rest.split_first_chunk().ok_or_else(incomplete)?;
+        self.rest = rest;
+        Ok(*array)
+    }
+
+    /// Reads a length of `width` bytes, and so many bytes after it.
+    fn counted(&mut self, width: usize) -> Result<&'de [u8]> {
+        let len = self.length(width)?;
+        self.take(len)
     }
 
     fn length(&mut self, width: usize) -> Result<usize> {
@@ -94,75 +155,138 @@ impl<'de> Reader<'de> {
         Ok(bytes.fold(0, |len, &byte| len << 8 | usize::from(byte)))
     }
 
-    /// Lets `visit` read `len` parts on the next level.
-    fn nested<T, F>(&mut self, len: usize, visit: F) -> Result<T>
-    where
-        F: FnOnce(&mut Items<'_, 'de>) -> Result<T>,
-    {
+    /// Returns whether the next variant has content, and then reads the header of its map.
+    #[inline]
+    fn has_content(&mut self) -> Result<bool> {
+        let [0x80..=0x9f | 0xdc..=0xdf, ..] = self.rest else {
+            return Ok(false);
+        };
+        match self.head()? {
+            Head::Map(1) => Ok(true),
+            Head::Leaf(_) | Head::Some | Head::Seq(_) | Head::Map(_) => {
+                Err(Error::custom("expected a variant"))
+            }
+        }
+    }
+
+    /// Enters the next level, which has `len` parts of a value with the alignment `align`.
+    #[inline]
+    fn descend(&mut self, len: usize, align: usize) -> Result<Items<'_, 'de>> {
         if self.levels <= 1 {
             return Err(DepthLimitExceeded);
         }
         self.levels -= 1;
-        let mut items = Items {
+        Ok(Items {
             reader: self,
+            len,
             left: len,
-            align: align_of::<T>(),
+            align,
             size: 0,
+        })
+    }
+
+    /// Shows a value to a visitor of sequences, which takes bytes one by one.
+    fn sequence<V: Visitor<'de>>(&mut self, visitor: V) -> Result<V::Value> {
+        let [marker @ 0xc4..=0xc6, rest @ ..] = self.rest else {
+            return self.deserialize_any(visitor);
         };
-        let value = visit(&mut items);
-        items.reader.levels += 1;
-        items.reader.size = items.size;
-        if items.left > 0 && value.is_ok() {
-            return Err(Error::invalid_length(len, &"fewer items"));
+        self.rest = rest;
+        let bytes = self.counted(1 << (marker - 0xc4))?;
+        visitor.visit_seq(SeqDeserializer::new(bytes.iter().copied()))
+    }
+}
+
+impl Items<'_, '_> {
+    /// Leaves the level, and fails if the visitor has made its `value` of too few parts.
+    #[inline]
+    fn end<T>(self, value: Result<T>) -> Result<T> {
+        self.reader.levels += 1;
+        self.reader.size = self.size;
+        if self.left > 0 && matches!(value, Ok(_)) {
+            return Err(Error::invalid_length(self.len, &"fewer items"));
         }
         value
     }
 }
 
-/// Defines methods in which the expected type matters only for a leaf.
-macro_rules! by_head {
-    ($($method:ident($($name:ident: $type:ty),*))*) => {$(
-        fn $method<V: Visitor<'de>>(self, $($name: $type,)* visitor: V) -> Result<V::Value> {
-            match self.head()? {
-                // Names are most of the leaves, so short strings skip the second parser.
-                Head::Leaf([0xa0..=0xbf, text @ ..] | [0xd9, _, text @ ..]) =>
-                    visitor.visit_borrowed_str(str::from_utf8(text)?),
-                Head::Leaf(leaf) => Plain::from_read_ref(leaf).$method($($name,)* visitor),
-                Head::Some => self.nested(0, |items| visitor.visit_some(&mut *items.reader)),
-                Head::Seq(len) => self.nested(len, |items| visitor.visit_seq(items)),
-                Head::Map(len) => self.nested(len, |items| visitor.visit_map(items)),
-            }
-        }
-    )*};
-}
-
 impl<'de> Deserializer<'de> for &mut Reader<'de> {
     type Error = Error;
 
-    by_head! {
-        deserialize_any() deserialize_bool() deserialize_f32() deserialize_f64()
-        deserialize_i8() deserialize_i16() deserialize_i32() deserialize_i64() deserialize_i128()
-        deserialize_u8() deserialize_u16() deserialize_u32() deserialize_u64() deserialize_u128()
-        deserialize_seq() deserialize_tuple(len: usize) deserialize_unit_struct(name: &'static str)
-        deserialize_tuple_struct(name: &'static str, len: usize)
+    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        let head = self.head()?;
+        let len = match head {
+            Head::Leaf(leaf) => return leaf.deserialize_any(visitor),
+            Head::Some => 0,
+            Head::Seq(len) | Head::Map(len) => len,
+        };
+        let mut items = self.descend(len, align_of::<V::Value>())?;
+        let value = match head {
+            Head::Seq(_) => visitor.visit_seq(&mut items),
+            Head::Map(_) => visitor.visit_map(&mut items),
+            Head::Some | Head::Leaf(_) => visitor.visit_some(&mut *items.reader),
+        };
+        items.end(value)
     }
 
-    serde::forward_to_deserialize_any! { char str string bytes byte_buf unit map identifier }
+    serde::forward_to_deserialize_any! {
+        bool i8 i16 i32 i64 u8 u16 u32 u64 f32 f64 char str string bytes byte_buf unit map identifier
+    }
+
+    fn deserialize_i128<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        match self.wide_integer()? {
+            Some(number) => visitor.visit_i128(number),
+            None => self.deserialize_any(visitor),
+        }
+    }
+
+    fn deserialize_u128<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        match self.wide_integer()? {
+            Some(number) => visitor.visit_u128(number.cast_unsigned()),
+            None => self.deserialize_any(visitor),
+        }
+    }
+
+    fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        self.sequence(visitor)
+    }
+
+    fn deserialize_tuple<V: Visitor<'de>>(self, _: usize, visitor: V) -> Result<V::Value> {
+        self.sequence(visitor)
+    }
+
+    fn deserialize_tuple_struct<V>(self, _: &str, _: usize, visitor: V) -> Result<V::Value>
+    where
+        V: Visitor<'de>,
+    {
+        self.sequence(visitor)
+    }
+
+    fn deserialize_unit_struct<V: Visitor<'de>>(self, _: &str, visitor: V) -> Result<V::Value> {
+        if self.rest.first() != Some(&EMPTY) {
+            return self.deserialize_any(visitor);
+        }
+        self.take(1)?;
+        self.descend(0, 1)?.end(visitor.visit_unit())
+    }
 
     fn is_human_readable(&self) -> bool {
         false
     }
 
     fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        self.has_ignored = true;
+        self.ignored_at.get_or_insert(self.rest.len());
         self.deserialize_any(visitor)
     }
 
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
         if self.rest.first() == Some(&NIL) {
-            self.take(1).and_then(|_| visitor.visit_none())
+            self.take(1)?;
+            visitor.visit_none()
         } else if self.rest.is_empty() || self.rest.starts_with(SOME) {
-            self.deserialize_any(visitor)
+            self.take(SOME.len())?;
+            let items = self.descend(0, 1)?;
+            let value = visitor.visit_some(&mut *items.reader);
+            items.end(value)
         } else {
             visitor.visit_some(self)
         }
@@ -182,29 +306,51 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
         let value = self.deserialize_any(visitor);
         if let Some(omitted) = self.omitted
             && self.size < size_of::<V::Value>()
-            // A visitor that is not derived may compute fields.
-            && type_name::<V>().contains("__Visitor")
-            && !fields.iter().any(|field| omitted.contains(field))
+            && is_skipping(type_name::<V>(), fields, omitted)
         {
             self.skipping = Some(type_name::<V::Value>());
         }
         value
     }
 
-    fn deserialize_enum<V>(self, name: &'static str, names: Names, visitor: V) -> Result<V::Value>
+    fn deserialize_enum<V>(self, _: &str, names: Names, visitor: V) -> Result<V::Value>
     where
         V: Visitor<'de>,
     {
         self.variants = names;
-        match self.head()? {
-            Head::Leaf(leaf) => Plain::from_read_ref(leaf).deserialize_enum(name, names, visitor),
-            Head::Map(1) => self.nested(1, |it| visitor.visit_enum(MapAccessDeserializer::new(it))),
-            Head::Some | Head::Seq(_) | Head::Map(_) => Err(Error::custom("expected a variant")),
+        if !self.has_content()? {
+            return visitor.visit_enum(self);
         }
+        let mut items = self.descend(1, align_of::<V::Value>())?;
+        let value = visitor.visit_enum(MapAccessDeserializer::new(&mut items));
+        items.end(value)
     }
 }
 
-impl<'de> SeqAccess<'de> for Items<'_, 'de> {
+#[cold]
+fn incomplete() -> Error {
+    Error::custom("the value is incomplete")
+}
+
+/// Returns whether a struct that is larger than its `fields` must have a skipped one.
+fn is_skipping(visitor: &str, fields: Names, omitted: &BTreeSet<&str>) -> bool {
+    // A visitor that is not derived may compute fields.
+    visitor.contains("__Visitor") && !fields.iter().any(|field| omitted.contains(field))
+}
+
+/// A variant without content.
+impl<'de> EnumAccess<'de> for &mut Reader<'de> {
+    type Error = Error;
+    /// The type by which serde refuses content. It has neither a public name nor a constructor.
+    type Variant = <U32Deserializer<Error> as EnumAccess<'de>>::Variant;
+
+    fn variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<(S::Value, Self::Variant)> {
+        let (IgnoredAny, unit) = U32Deserializer::<Error>::new(0).variant()?;
+        Ok((seed.deserialize(self)?, unit))
+    }
+}
+
+impl<'de> SeqAccess<'de> for &mut Items<'_, 'de> {
     type Error = Error;
 
     fn next_element_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>> {
@@ -212,7 +358,7 @@ impl<'de> SeqAccess<'de> for Items<'_, 'de> {
             return Ok(None);
         }
         self.left -= 1;
-        seed.deserialize(&mut *self.reader).map(Some)
+        Ok(Some(seed.deserialize(&mut *self.reader)?))
     }
 
     fn size_hint(&self) -> Option<usize> {
@@ -220,7 +366,7 @@ impl<'de> SeqAccess<'de> for Items<'_, 'de> {
     }
 }
 
-impl<'de> de::MapAccess<'de> for Items<'_, 'de> {
+impl<'de> de::MapAccess<'de> for &mut Items<'_, 'de> {
     type Error = Error;
 
     fn next_key_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>> {

@@ -75,7 +75,7 @@ fn values(reading: &[u8]) -> Vec<&[u8]> {
 /// Returns the sorted leaves of each field of a value.
 fn fields(value: &[u8]) -> BTreeMap<Field<'_>, Vec<&[u8]>> {
     let mut all = BTreeMap::<_, Vec<_>>::new();
-    if let Ok(mut reader) = open::<()>(value, 0) {
+    if let Ok(mut reader) = open(value, 0, "") {
         let mut note = |field, leaf| all.entry(field).or_default().push(leaf);
         walk(&mut reader, (0, b"\xa7command"), MAX_DEPTH, &mut note);
     }
@@ -92,7 +92,7 @@ fn walk<'a>(
     note: &mut dyn FnMut(Field<'a>, &'a [u8]),
 ) -> Option<()> {
     let levels = levels.checked_sub(1)?;
-    match reader.head().ok()? {
+    match reader.raw_head().ok()? {
         Head::Leaf(leaf) => note(field, leaf),
         Head::Some => {
             note(field, b"\xa4Some");
