@@ -16,6 +16,7 @@ use futures::io::{AsyncRead, AsyncWrite};
 use synod_core::codec::need;
 use synod_core::{Decode, DecodeError, Instant, frame};
 
+use super::inbound::Batch;
 use super::outbound::{Chunk, Task};
 use super::reader::FrameReader;
 use super::shared::LinkGuard;
@@ -45,8 +46,8 @@ const MIN_RATE: u128 = 16 << 10;
 const PAUSE_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A link with its connection.
-pub(crate) struct Connection<M> {
-    guard: LinkGuard<M>,
+pub(crate) struct Connection {
+    guard: LinkGuard,
     stream: BoxStream,
     reader: FrameReader,
     /// The chunks that are being written.
@@ -55,7 +56,7 @@ pub(crate) struct Connection<M> {
     written: usize,
     unflushed: bool,
     /// A buffer for the messages of one read.
-    messages: Vec<M>,
+    messages: Box<dyn Batch>,
     /// The frame that is still arriving, if it takes several reads.
     partial: Option<Partial>,
     /// The last sign of life of the peer: a whole frame, or the end of a pause in reading.
@@ -73,20 +74,20 @@ struct Partial {
     reported: Instant,
 }
 
-impl<M: Decode> Connection<M> {
-    pub(crate) fn new(guard: LinkGuard<M>, stream: BoxStream) -> Self {
+impl Connection {
+    pub(crate) fn new(guard: LinkGuard, stream: BoxStream) -> Self {
         let shared = &guard.shared;
         Self {
             reader: FrameReader::new(shared.config.limits.frame + 1),
             last_received: shared.clock.now(),
             timer: shared.timer(shared.config.timing.keepalive),
             pause_timer: shared.timer(PAUSE_INTERVAL),
+            messages: Arc::clone(&shared.inbound).batch(),
             guard,
             stream,
             writing: VecDeque::new(),
             written: 0,
             unflushed: false,
-            messages: Vec::new(),
             partial: None,
             has_written: false,
         }
@@ -229,10 +230,10 @@ impl<M: Decode> Connection<M> {
         };
         // The frames before a malformed one are valid.
         let (shared, link) = (&self.guard.shared, &self.guard.link);
-        if !self.messages.is_empty() {
-            shared.stats.received.add(self.messages.len());
-            let route = shared.route(link);
-            if !shared.inbound.push(route, &mut self.messages, bytes) {
+        let count = self.messages.count();
+        if count > 0 {
+            shared.stats.received.add(count);
+            if !self.messages.push(shared.route(link), bytes) {
                 return Err(LinkEnd::Replaced);
             }
         }
@@ -289,7 +290,7 @@ impl<M: Decode> Connection<M> {
         let what = "frame body";
         need(&body, what, 1)?;
         match (u8::decode(&mut body)?, body.len()) {
-            (KIND_MESSAGE, _) => self.messages.push(M::decode_all(body)?),
+            (KIND_MESSAGE, _) => self.messages.decode(body)?,
             (KIND_KEEPALIVE, 0) => {}
             (KIND_PING, 0) => self.guard.link.out.push_signal(KIND_PONG),
             (KIND_PONG, 0) => lock(&self.guard.link.liveness).pongs += 1,
@@ -317,7 +318,7 @@ impl<M: Decode> Connection<M> {
     }
 }
 
-impl<M> LinkGuard<M> {
+impl LinkGuard {
     fn count(&self, why: &LinkEnd) {
         let stats = &self.shared.stats;
         match why {

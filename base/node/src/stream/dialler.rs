@@ -32,13 +32,13 @@ const HEAD_START: Duration = Duration::from_millis(50);
 const REACTION: Duration = Duration::from_millis(5);
 
 /// One attempt to reach a peer at the address that the table had when the attempt began.
-pub(crate) struct Dialler<'a, M> {
-    shared: &'a Shared<M>,
+pub(crate) struct Dialler<'a> {
+    shared: &'a Shared,
     target: &'a Target,
 }
 
-impl<'a, M> Dialler<'a, M> {
-    pub(crate) const fn new(shared: &'a Shared<M>, target: &'a Target) -> Self {
+impl<'a> Dialler<'a> {
+    pub(crate) const fn new(shared: &'a Shared, target: &'a Target) -> Self {
         Self { shared, target }
     }
 
@@ -156,7 +156,7 @@ impl<'a, M> Dialler<'a, M> {
 }
 
 /// Resolves a name.
-pub(crate) async fn resolve<M>(shared: &Shared<M>, name: &str) -> io::Result<Vec<String>> {
+pub(crate) async fn resolve(shared: &Shared, name: &str) -> io::Result<Vec<String>> {
     let network = network(shared)?;
     let within = RESOLVE.max(shared.config.timing.handshake);
     let resolved = timeout(&*shared.clock, within, network.resolve(name)).await;
@@ -166,8 +166,8 @@ pub(crate) async fn resolve<M>(shared: &Shared<M>, name: &str) -> io::Result<Vec
 }
 
 /// Tries the addresses in order. An address that does not answer only delays the next attempt.
-pub(crate) async fn connect_to_any<M>(
-    shared: &Shared<M>,
+pub(crate) async fn connect_to_any(
+    shared: &Shared,
     peer: NodeId,
     addresses: &[String],
 ) -> io::Result<BoxStream> {
@@ -196,7 +196,7 @@ pub(crate) async fn connect_to_any<M>(
     }
 }
 
-fn network<M>(shared: &Shared<M>) -> io::Result<Arc<dyn Network>> {
+fn network(shared: &Shared) -> io::Result<Arc<dyn Network>> {
     lock(&shared.network).clone().ok_or_else(not_used)
 }
 

@@ -52,10 +52,10 @@ impl<T: Into<HandshakeError>> From<T> for Unlinked {
 }
 
 /// A new link and its connection.
-type Linked<M> = Result<(LinkGuard<M>, BoxStream), Unlinked>;
+type Linked = Result<(LinkGuard, BoxStream), Unlinked>;
 
 /// Dials `target` and makes a link.
-pub(crate) async fn dial<M>(shared: &Arc<Shared<M>>, target: &Target) -> Linked<M> {
+pub(crate) async fn dial(shared: &Arc<Shared>, target: &Target) -> Linked {
     let (peer, addresses) = (target.peer, resolve(shared, target).await?);
     in_time(shared, async {
         let Secured {
@@ -79,14 +79,14 @@ pub(crate) async fn dial<M>(shared: &Arc<Shared<M>>, target: &Target) -> Linked<
 }
 
 /// Returns the addresses of `target`. The time for the handshake begins afterwards.
-async fn resolve<M>(shared: &Shared<M>, target: &Target) -> Result<Vec<String>, HandshakeError> {
+async fn resolve(shared: &Shared, target: &Target) -> Result<Vec<String>, HandshakeError> {
     let addresses = Dialler::new(shared, target).resolve().await;
     addresses.map_err(|e| HandshakeError::Connect(e.to_string()))
 }
 
 /// Opens a connection to `target` and secures it.
-async fn connect<M>(
-    shared: &Shared<M>,
+async fn connect(
+    shared: &Shared,
     target: &Target,
     addresses: &[String],
 ) -> Result<Secured, HandshakeError> {
@@ -97,7 +97,7 @@ async fn connect<M>(
 }
 
 /// Answers a connection that a peer has opened, and makes a link.
-pub(crate) async fn answer<M>(shared: &Arc<Shared<M>>, incoming: Incoming) -> Linked<M> {
+pub(crate) async fn answer(shared: &Arc<Shared>, incoming: Incoming) -> Linked {
     let Incoming { stream, remote } = incoming;
     in_time(shared, async {
         let secured = shared.security.accept(stream).await;
@@ -145,7 +145,7 @@ pub(crate) async fn answer<M>(shared: &Arc<Shared<M>>, incoming: Incoming) -> Li
 }
 
 /// Dials `target` again and makes a new connection for `link`, which keeps its incarnation.
-pub(crate) async fn renew<M>(shared: &Shared<M>, link: &LinkState, target: &Target) -> Unlinked {
+pub(crate) async fn renew(shared: &Shared, link: &LinkState, target: &Target) -> Unlinked {
     let addresses = match resolve(shared, target).await {
         Ok(addresses) => addresses,
         Err(why) => return why.into(),
@@ -178,8 +178,8 @@ pub(crate) async fn renew<M>(shared: &Shared<M>, link: &LinkState, target: &Targ
 }
 
 /// Passes a new connection to the link that its dialler wants to continue.
-async fn take_renewal<M>(
-    shared: &Shared<M>,
+async fn take_renewal(
+    shared: &Shared,
     mut stream: BoxStream,
     renewal: Renewal,
     identity: &dyn Identity,
@@ -214,8 +214,8 @@ async fn take_renewal<M>(
 }
 
 /// Runs `job` within the time limit for handshakes.
-async fn in_time<M, T>(
-    shared: &Shared<M>,
+async fn in_time<T>(
+    shared: &Shared,
     job: impl Future<Output = Result<T, Unlinked>>,
 ) -> Result<T, Unlinked> {
     let limit = shared.config.timing.handshake;
@@ -224,8 +224,8 @@ async fn in_time<M, T>(
 }
 
 /// Returns the stream once no other process with the id of `hello` has a live link.
-async fn admit<M>(
-    shared: &Shared<M>,
+async fn admit(
+    shared: &Shared,
     mut stream: BoxStream,
     hello: &Hello,
 ) -> Result<BoxStream, Unlinked> {
@@ -245,12 +245,12 @@ async fn admit<M>(
 
 /// Agrees with the peer that this connection is the link, after both hellos were accepted.
 /// `dialled` tells whether this node has dialled the peer.
-async fn agree<M>(
-    shared: &Arc<Shared<M>>,
+async fn agree(
+    shared: &Arc<Shared>,
     mut stream: BoxStream,
     hello: &Hello,
     dialled: bool,
-) -> Linked<M> {
+) -> Linked {
     if !shared.confirms(hello.from) {
         let number = match receive(&mut stream).await? {
             Opening::Greeting(Greeting::Confirm(number)) => number,
@@ -270,11 +270,7 @@ async fn agree<M>(
 }
 
 /// Decides whether to confirm the connection.
-fn confirm<M>(
-    shared: &Arc<Shared<M>>,
-    hello: &Hello,
-    dialled: bool,
-) -> Result<LinkGuard<M>, Refusal> {
+fn confirm(shared: &Arc<Shared>, hello: &Hello, dialled: bool) -> Result<LinkGuard, Refusal> {
     // The peer may have dialled this node during our own attempt, and then has a link: keep that
     // one. But a peer that has dialled had no link at that time, even if this node still has one.
     let linked = lock(&shared.table)
@@ -293,7 +289,7 @@ impl LinkState {
     }
 }
 
-impl<M> Shared<M> {
+impl Shared {
     fn hello(&self, to: NodeId) -> Hello {
         Hello {
             oldest: PROTOCOL,
@@ -459,7 +455,7 @@ async fn refuse(mut stream: BoxStream, peer: NodeId, why: Refusal) -> Unlinked {
 
 /// Returns the result for another greeting than the expected one: a refusal, or a violation of the
 /// protocol.
-async fn unexpected<M>(shared: &Shared<M>, mut stream: BoxStream, greeting: Opening) -> Unlinked {
+async fn unexpected(shared: &Shared, mut stream: BoxStream, greeting: Opening) -> Unlinked {
     let Opening::Greeting(Greeting::Refuse(why)) = greeting else {
         return HandshakeError::OutOfTurn.into();
     };

@@ -1,14 +1,16 @@
 //! The queue of received messages for the driver, with a limit for each peer.
 
 use alloc::collections::BTreeMap;
+use alloc::sync::Arc;
 use core::mem;
 use core::task::{Context, Poll, Waker};
 use std::sync::Mutex;
 
+use bytes::Bytes;
 use futures::task::AtomicWaker;
-use synod_core::NodeId;
 use synod_core::io::{Delivery, TransportError};
 use synod_core::machine::{Envelope, Link, LinkId};
+use synod_core::{Decode, DecodeError, NodeId};
 
 use crate::sync::{lock, move_all};
 
@@ -16,6 +18,42 @@ use crate::sync::{lock, move_all};
 /// from this peer is dropped, or a peer that reconnects all the time would fill the queue of a busy
 /// driver. Messages may be lost between incarnations of a link.
 const CHANGES: usize = 8;
+
+/// The side of an [`Inbound`] that the connections use. It hides the type of the messages, so that
+/// the connections are compiled once, and not for each protocol.
+pub(crate) trait Intake: Send + Sync {
+    /// Announces a new incarnation. From then on, messages of earlier ones are dropped.
+    fn up(&self, peer: NodeId, link: LinkId);
+
+    /// Announces that `link` is down, unless a newer one has replaced it.
+    fn down(&self, peer: NodeId, link: LinkId);
+
+    /// Announces once more that the link to `peer` is down.
+    fn still_down(&self, peer: NodeId);
+
+    /// Records that a part of a message has arrived on `link`.
+    fn note_partial(&self, peer: NodeId, link: LinkId);
+
+    /// Waits until there is room for more messages from `peer`.
+    fn poll_room(&self, peer: NodeId, cx: &Context<'_>) -> Poll<()>;
+
+    /// Ends the queue. The driver gets `why` as an error after the remaining messages.
+    fn end(&self, why: &str);
+
+    /// Returns an empty batch for this queue.
+    fn batch(self: Arc<Self>) -> Box<dyn Batch>;
+}
+
+/// The messages of one read, before they enter the queue.
+pub(crate) trait Batch: Send {
+    /// Adds the message of a frame.
+    fn decode(&mut self, body: Bytes) -> Result<(), DecodeError>;
+
+    fn count(&self) -> usize;
+
+    /// Queues the messages as [`Inbound::push`] does.
+    fn push(&mut self, route: (NodeId, NodeId, LinkId), bytes: usize) -> bool;
+}
 
 /// The queue of received messages and changes of links.
 #[derive(Debug)]
@@ -77,37 +115,9 @@ impl<M> Inbound<M> {
         }
     }
 
-    /// Announces a new incarnation. From then on, messages of earlier ones are dropped.
-    pub(crate) fn up(&self, peer: NodeId, link: LinkId) {
-        let mut state = lock(&self.state);
-        state.change(peer, Link::Up(link)).link = Some(link);
-        drop(state);
-        self.driver.wake();
-    }
-
-    /// Announces that `link` is down, unless a newer one has replaced it.
-    pub(crate) fn down(&self, peer: NodeId, link: LinkId) {
-        let mut state = lock(&self.state);
-        if state.peers.get(&peer).is_some_and(|p| p.link == Some(link)) {
-            state.change(peer, Link::Down).link = None;
-            state.sweep = true;
-            drop(state);
-            self.driver.wake();
-        }
-    }
-
-    /// Announces once more that the link to `peer` is down.
-    pub(crate) fn still_down(&self, peer: NodeId) {
-        let mut state = lock(&self.state);
-        state.change(peer, Link::Down);
-        state.sweep = true;
-        drop(state);
-        self.driver.wake();
-    }
-
     /// Queues messages that arrived on `link` and had `bytes` on the wire. Returns `false`, and
     /// drops them, if `link` is no longer the current one. Leaves `messages` empty.
-    pub(crate) fn push(
+    fn push(
         &self,
         (own, peer, link): (NodeId, NodeId, LinkId),
         messages: &mut Vec<M>,
@@ -136,15 +146,6 @@ impl<M> Inbound<M> {
         true
     }
 
-    /// Records that a part of a message has arrived on `link`.
-    pub(crate) fn note_partial(&self, peer: NodeId, link: LinkId) {
-        let mut state = lock(&self.state);
-        state.partial.retain(|(known, _)| *known != peer);
-        state.partial.push((peer, link));
-        drop(state);
-        self.listener.wake();
-    }
-
     /// Waits until a part of a message has arrived.
     pub(crate) fn poll_partial(&self, cx: &Context<'_>) -> Poll<(NodeId, LinkId)> {
         self.listener.register(cx.waker());
@@ -152,22 +153,6 @@ impl<M> Inbound<M> {
             .partial
             .pop()
             .map_or(Poll::Pending, Poll::Ready)
-    }
-
-    /// Waits until there is room for more messages from `peer`.
-    pub(crate) fn poll_room(&self, peer: NodeId, cx: &Context<'_>) -> Poll<()> {
-        let mut state = lock(&self.state);
-        let round = state.round;
-        let Some(pending) = state.peers.get_mut(&peer) else {
-            return Poll::Ready(());
-        };
-        pending.refresh(round);
-        if pending.bytes < self.max_bytes && pending.frames < self.max_frames {
-            return Poll::Ready(());
-        }
-        pending.reader = Some(cx.waker().clone());
-        state.waiting = true;
-        Poll::Pending
     }
 
     /// Waits until the queue is not empty, and moves its contents to the end of `into`.
@@ -194,13 +179,89 @@ impl<M> Inbound<M> {
     pub(crate) fn has_served(&self) -> bool {
         lock(&self.state).has_served
     }
+}
 
-    /// Ends the queue. The driver gets `why` as an error after the remaining messages.
-    pub(crate) fn end(&self, why: &str) {
+impl<M: Decode + Send + 'static> Intake for Inbound<M> {
+    fn up(&self, peer: NodeId, link: LinkId) {
+        let mut state = lock(&self.state);
+        state.change(peer, Link::Up(link)).link = Some(link);
+        drop(state);
+        self.driver.wake();
+    }
+
+    fn down(&self, peer: NodeId, link: LinkId) {
+        let mut state = lock(&self.state);
+        if state.peers.get(&peer).is_some_and(|p| p.link == Some(link)) {
+            state.change(peer, Link::Down).link = None;
+            state.sweep = true;
+            drop(state);
+            self.driver.wake();
+        }
+    }
+
+    fn still_down(&self, peer: NodeId) {
+        let mut state = lock(&self.state);
+        state.change(peer, Link::Down);
+        state.sweep = true;
+        drop(state);
+        self.driver.wake();
+    }
+
+    fn note_partial(&self, peer: NodeId, link: LinkId) {
+        let mut state = lock(&self.state);
+        state.partial.retain(|(known, _)| *known != peer);
+        state.partial.push((peer, link));
+        drop(state);
+        self.listener.wake();
+    }
+
+    fn poll_room(&self, peer: NodeId, cx: &Context<'_>) -> Poll<()> {
+        let mut state = lock(&self.state);
+        let round = state.round;
+        let Some(pending) = state.peers.get_mut(&peer) else {
+            return Poll::Ready(());
+        };
+        pending.refresh(round);
+        if pending.bytes < self.max_bytes && pending.frames < self.max_frames {
+            return Poll::Ready(());
+        }
+        pending.reader = Some(cx.waker().clone());
+        state.waiting = true;
+        Poll::Pending
+    }
+
+    fn end(&self, why: &str) {
         lock(&self.state)
             .ended
             .get_or_insert_with(|| TransportError(why.into()));
         self.driver.wake();
+    }
+
+    fn batch(self: Arc<Self>) -> Box<dyn Batch> {
+        Box::new(Decoded {
+            inbound: self,
+            messages: Vec::new(),
+        })
+    }
+}
+
+struct Decoded<M> {
+    inbound: Arc<Inbound<M>>,
+    messages: Vec<M>,
+}
+
+impl<M: Decode + Send> Batch for Decoded<M> {
+    fn decode(&mut self, body: Bytes) -> Result<(), DecodeError> {
+        self.messages.push(M::decode_all(body)?);
+        Ok(())
+    }
+
+    fn count(&self) -> usize {
+        self.messages.len()
+    }
+
+    fn push(&mut self, route: (NodeId, NodeId, LinkId), bytes: usize) -> bool {
+        self.inbound.push(route, &mut self.messages, bytes)
     }
 }
 

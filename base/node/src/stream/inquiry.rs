@@ -2,6 +2,7 @@
 //! not know each other.
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use synod_core::{DecodeError, NodeId};
 use synod_time::timeout;
 
@@ -21,9 +22,20 @@ const FULL: usize = 65_001;
 /// The first protocol version with inquiries.
 const SINCE: u16 = 3;
 
-/// Asks the node at `address`, and returns its id and its answer.
-pub(crate) async fn ask<M>(
-    shared: &Shared<M>,
+/// Asks the node at `address`, and returns its id and its answer. The future is boxed, so that it is
+/// compiled with this crate.
+#[inline(never)]
+pub(crate) fn ask<'a>(
+    shared: &'a Shared,
+    peer: NodeId,
+    address: &'a str,
+    question: Bytes,
+) -> BoxFuture<'a, Result<(NodeId, Bytes), HandshakeError>> {
+    Box::pin(exchange(shared, peer, address, question))
+}
+
+async fn exchange(
+    shared: &Shared,
     peer: NodeId,
     address: &str,
     question: Bytes,
@@ -67,8 +79,8 @@ pub(crate) async fn ask<M>(
 
 /// Checks that the sender is the node that it claims to be, in a cluster with this id. It may have
 /// the id of this node: a copy of a node finds its original that way.
-pub(crate) fn check<M>(
-    shared: &Shared<M>,
+pub(crate) fn check(
+    shared: &Shared,
     said: &Inquiry,
     identity: &dyn Identity,
 ) -> Result<(), Refusal> {
@@ -83,8 +95,8 @@ pub(crate) fn check<M>(
 }
 
 /// Answers a checked question. A node without a function for that sends nothing.
-pub(crate) async fn answer<M>(
-    shared: &Shared<M>,
+pub(crate) async fn answer(
+    shared: &Shared,
     stream: &mut BoxStream,
     asked: Inquiry,
 ) -> Result<(), HandshakeError> {
@@ -105,8 +117,8 @@ pub(crate) async fn answer<M>(
     Ok(())
 }
 
-async fn send_text<M>(
-    shared: &Shared<M>,
+async fn send_text(
+    shared: &Shared,
     stream: &mut BoxStream,
     text: &Bytes,
 ) -> Result<(), HandshakeError> {

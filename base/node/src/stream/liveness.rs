@@ -26,7 +26,7 @@ const SILENCE: Duration = Duration::from_millis(500);
 const LOOKS: u32 = 25;
 
 /// Waits until no other process with the id of `hello` has a live link. The caller limits the time.
-pub(super) async fn await_vacancy<M>(shared: &Shared<M>, hello: &Hello) -> Result<(), Refusal> {
+pub(super) async fn await_vacancy(shared: &Shared, hello: &Hello) -> Result<(), Refusal> {
     let current = || lock(&shared.table).link(hello.from).cloned();
     let Some(link) = current().filter(|link| link.boot != hello.boot) else {
         return Ok(());

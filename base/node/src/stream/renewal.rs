@@ -27,11 +27,7 @@ const READS: u8 = 64;
 
 /// Returns the byte stream for a new link: `stream` itself, or one that renews it if connections
 /// have a maximum age. `dialled` is the target if this node has dialled the peer.
-pub(crate) fn renewed<M: Send + 'static>(
-    guard: &LinkGuard<M>,
-    stream: BoxStream,
-    dialled: Option<&Target>,
-) -> BoxStream {
+pub(crate) fn renewed(guard: &LinkGuard, stream: BoxStream, dialled: Option<&Target>) -> BoxStream {
     match guard.shared.max_connection_age() {
         Some(limit) => Box::new(RenewedStream::new(guard, stream, dialled.cloned(), limit)),
         None => stream,
@@ -57,12 +53,7 @@ struct RenewedStream {
 
 impl RenewedStream {
     /// Only the node that has dialled the peer renews the connection.
-    fn new<M: Send + 'static>(
-        guard: &LinkGuard<M>,
-        stream: BoxStream,
-        dialled: Option<Target>,
-        limit: Duration,
-    ) -> Self {
+    fn new(guard: &LinkGuard, stream: BoxStream, dialled: Option<Target>, limit: Duration) -> Self {
         let (shared, link) = (Arc::clone(&guard.shared), Arc::clone(&guard.link));
         let age = match dialled {
             Some(target) => renew_in_time(shared, link, target, limit).boxed(),
@@ -195,7 +186,7 @@ impl AsyncWrite for RenewedStream {
 }
 
 /// Returns when the last security handshake is longer ago than `limit`.
-async fn expire<M>(shared: Arc<Shared<M>>, link: Arc<LinkState>, limit: Duration) -> LinkEnd {
+async fn expire(shared: Arc<Shared>, link: Arc<LinkState>, limit: Duration) -> LinkEnd {
     loop {
         let end = link.successor.since() + limit;
         if shared.clock.now() >= end {
@@ -207,8 +198,8 @@ async fn expire<M>(shared: Arc<Shared<M>>, link: Arc<LinkState>, limit: Duration
 
 /// Renews the connection of `link` each time before it reaches `limit`. Returns when no attempt has
 /// succeeded by then.
-async fn renew_in_time<M: Send + 'static>(
-    shared: Arc<Shared<M>>,
+async fn renew_in_time(
+    shared: Arc<Shared>,
     link: Arc<LinkState>,
     target: Target,
     limit: Duration,

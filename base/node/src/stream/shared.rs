@@ -16,7 +16,7 @@ use synod_core::{Clock, Instant, NodeId};
 
 use super::event::Counters;
 use super::hello::NEWEST;
-use super::inbound::Inbound;
+use super::inbound::Intake;
 use super::outbound::{Outbound, OutboundLimits};
 use super::pending_handshakes::PendingHandshakes;
 use super::successor::Successor;
@@ -25,7 +25,7 @@ use super::{Hello, LinkEnd, Network, Refusal, Security, StreamConfig, TransportE
 use crate::sync::lock;
 
 /// The shared state of a transport.
-pub(crate) struct Shared<M> {
+pub(crate) struct Shared {
     pub(crate) config: StreamConfig,
     /// A random number that identifies this start of the transport.
     pub(crate) boot: u64,
@@ -39,19 +39,20 @@ pub(crate) struct Shared<M> {
     pub(crate) security: Arc<dyn Security>,
     pub(crate) table: Mutex<Table>,
     pub(crate) handshakes: PendingHandshakes,
-    pub(crate) inbound: Inbound<M>,
+    pub(crate) inbound: Arc<dyn Intake>,
     pub(crate) stats: Counters,
     pub(crate) supervisor: AtomicWaker,
     /// Whether a driver has attached itself.
     pub(crate) is_attached: AtomicBool,
 }
 
-impl<M> Shared<M> {
+impl Shared {
     pub(crate) fn new(
         config: StreamConfig,
         clock: Arc<dyn Clock>,
         network: Arc<dyn Network>,
         security: Arc<dyn Security>,
+        inbound: Arc<dyn Intake>,
     ) -> Self {
         let mut table = Table::new(config.limits.peers, config.accept_unknown);
         for (peer, address) in &config.peers {
@@ -64,7 +65,6 @@ impl<M> Shared<M> {
             started: clock.now(),
             // The keys of the standard hasher are random numbers of the operating system.
             boot: RandomState::new().hash_one(config.node),
-            inbound: Inbound::new(config.limits.inbound_bytes, config.limits.inbound_frames),
             table: Mutex::new(table),
             handshakes: PendingHandshakes::default(),
             stats: Counters::default(),
@@ -74,6 +74,7 @@ impl<M> Shared<M> {
             clock,
             network: Mutex::new(Some(network)),
             security,
+            inbound,
         }
     }
 
@@ -136,7 +137,7 @@ impl<M> Shared<M> {
         self: &Arc<Self>,
         hello: &Hello,
         number: Option<u64>,
-    ) -> Result<LinkGuard<M>, Refusal> {
+    ) -> Result<LinkGuard, Refusal> {
         let peer = hello.from;
         let mut table = lock(&self.table);
         table.admits(peer)?;
@@ -201,13 +202,13 @@ impl<M> Shared<M> {
 }
 
 /// A guard of a link. Dropping it ends the link and announces that.
-pub(crate) struct LinkGuard<M> {
-    pub(crate) shared: Arc<Shared<M>>,
+pub(crate) struct LinkGuard {
+    pub(crate) shared: Arc<Shared>,
     pub(crate) link: Arc<LinkState>,
     pub(crate) why: LinkEnd,
 }
 
-impl<M> LinkGuard<M> {
+impl LinkGuard {
     pub(crate) fn report_up(&self, remote: String, dialled: bool) {
         self.shared.config.report(&TransportEvent::Up {
             peer: self.link.peer,
@@ -218,7 +219,7 @@ impl<M> LinkGuard<M> {
     }
 }
 
-impl<M> Drop for LinkGuard<M> {
+impl Drop for LinkGuard {
     fn drop(&mut self) {
         let (shared, link) = (&self.shared, &self.link);
         link.out.end(self.why.clone());

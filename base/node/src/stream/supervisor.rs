@@ -8,7 +8,7 @@ use core::time::Duration;
 
 use futures::future::{AbortHandle, Abortable, BoxFuture};
 use futures::stream::{self, FuturesUnordered, Stream, StreamExt};
-use synod_core::{Decode, NodeId};
+use synod_core::NodeId;
 use synod_time::timeout;
 
 use super::connection::Connection;
@@ -29,12 +29,16 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 type Tasks = FuturesUnordered<BoxFuture<'static, ()>>;
 
-/// Drives the connections until the transport is closed. The caller makes `end`, because the end
-/// must also be announced if this future is dropped before its first poll.
-pub(crate) async fn supervise<M: Decode + Send + 'static>(
-    shared: Arc<Shared<M>>,
-    end: EndGuard<M>,
-) {
+/// Returns the future that drives the connections until the transport is closed. It is boxed, so that it
+/// is compiled with this crate, and not again with each application.
+#[inline(never)]
+pub(crate) fn supervise(shared: Arc<Shared>) -> BoxFuture<'static, ()> {
+    // The end must also be announced if the future is dropped before its first poll.
+    let end = EndGuard(Arc::clone(&shared));
+    Box::pin(drive(shared, end))
+}
+
+async fn drive(shared: Arc<Shared>, end: EndGuard) {
     let mut tasks = Tasks::new();
     let network = lock(&shared.network).clone();
     if let Some(network) = network {
@@ -72,7 +76,7 @@ pub(crate) async fn supervise<M: Decode + Send + 'static>(
 }
 
 /// Runs the remaining tasks until all links have ended.
-fn poll_links<M>(shared: &Shared<M>, tasks: &mut Tasks, cx: &mut Context<'_>) -> Poll<()> {
+fn poll_links(shared: &Shared, tasks: &mut Tasks, cx: &mut Context<'_>) -> Poll<()> {
     shared.supervisor.register(cx.waker());
     while let Poll::Ready(Some(())) = tasks.poll_next_unpin(cx) {}
     match lock(&shared.table).links().next() {
@@ -82,9 +86,9 @@ fn poll_links<M>(shared: &Shared<M>, tasks: &mut Tasks, cx: &mut Context<'_>) ->
 }
 
 /// A guard that announces the end of the transport, also if the future is dropped early.
-pub(crate) struct EndGuard<M>(pub(crate) Arc<Shared<M>>);
+struct EndGuard(Arc<Shared>);
 
-impl<M> Drop for EndGuard<M> {
+impl Drop for EndGuard {
     fn drop(&mut self) {
         let closed = lock(&self.0.table).closing();
         self.0.close();
@@ -98,10 +102,7 @@ impl<M> Drop for EndGuard<M> {
 }
 
 /// Returns a stream of the connections that peers open.
-fn accepting<M>(
-    shared: &Arc<Shared<M>>,
-    network: Arc<dyn Network>,
-) -> impl Stream<Item = Incoming> {
+fn accepting(shared: &Arc<Shared>, network: Arc<dyn Network>) -> impl Stream<Item = Incoming> {
     stream::unfold((Arc::clone(shared), network), |(shared, network)| async {
         loop {
             match network.accept().await {
@@ -118,11 +119,7 @@ fn accepting<M>(
 }
 
 /// Dials `peer` whenever it has no link, as long as it is in the address book.
-async fn keep_linked<M: Decode + Send + 'static>(
-    shared: Arc<Shared<M>>,
-    peer: NodeId,
-    entry: Entry,
-) {
+async fn keep_linked(shared: Arc<Shared>, peer: NodeId, entry: Entry) {
     while let Some(target) = shared.target(peer, entry).await {
         if !Dialler::new(&shared, &target).wait().await {
             continue;
@@ -143,10 +140,7 @@ async fn keep_linked<M: Decode + Send + 'static>(
 
 /// Answers a connection and runs its link. If too many handshakes are pending, one of them is
 /// aborted.
-fn accept<M: Decode + Send + 'static>(
-    shared: &Arc<Shared<M>>,
-    incoming: Incoming,
-) -> BoxFuture<'static, ()> {
+fn accept(shared: &Arc<Shared>, incoming: Incoming) -> BoxFuture<'static, ()> {
     let shared = Arc::clone(shared);
     let (most, max_peers) = (
         shared.config.limits.pending_handshakes,

@@ -14,9 +14,10 @@ use synod_core::io::{Delivery, TransportError};
 use synod_core::machine::{ClusterKey, Envelope, LinkId};
 use synod_core::{Clock, Decode, Encode, NodeId, Transport};
 
+use super::inbound::Inbound;
 use super::outbound::Pushed;
 use super::shared::Shared;
-use super::supervisor::{EndGuard, supervise};
+use super::supervisor::supervise;
 use super::{
     HandshakeError, LinkEnd, Network, Refusal, Security, StreamConfig, StreamStats, inquiry,
 };
@@ -32,7 +33,8 @@ pub struct StreamTransport<M> {
 }
 
 struct Handle<M> {
-    shared: Arc<Shared<M>>,
+    shared: Arc<Shared>,
+    inbound: Arc<Inbound<M>>,
 }
 
 /// The future that drives all connections of a [`StreamTransport`]. Spawn it, or poll it together
@@ -52,10 +54,12 @@ impl<M: Encode + Decode + Send + 'static> StreamTransport<M> {
         security: impl Security + 'static,
     ) -> (Self, Connections) {
         let (network, security) = (Arc::new(network), Arc::new(security));
-        let shared = Arc::new(Shared::new(config, clock, network, security));
-        let end = EndGuard(Arc::clone(&shared));
-        let connections = Connections(Box::pin(supervise(Arc::clone(&shared), end)));
-        let handle = Arc::new(Handle { shared });
+        let limits = &config.limits;
+        let inbound = Arc::new(Inbound::new(limits.inbound_bytes, limits.inbound_frames));
+        let intake = Arc::clone(&inbound);
+        let shared = Arc::new(Shared::new(config, clock, network, security, intake));
+        let connections = Connections(supervise(Arc::clone(&shared)));
+        let handle = Arc::new(Handle { shared, inbound });
         (Self { handle }, connections)
     }
 }
@@ -163,18 +167,18 @@ impl<M: Encode + Decode + Send + 'static> Transport<M> for StreamTransport<M> {
     }
 
     async fn recv(&self, into: &mut Vec<Delivery<M>>) -> Result<(), TransportError> {
-        poll_fn(|cx| self.handle.shared.inbound.poll_take(into, cx)).await
+        poll_fn(|cx| self.handle.inbound.poll_take(into, cx)).await
     }
 
     fn attach(&self) {
         self.handle.shared.is_attached.store(true, Relaxed);
-        if self.handle.shared.inbound.has_served() {
+        if self.handle.inbound.has_served() {
             self.reset_links();
         }
     }
 
     async fn receiving(&self) -> (NodeId, LinkId) {
-        poll_fn(|cx| self.handle.shared.inbound.poll_partial(cx)).await
+        poll_fn(|cx| self.handle.inbound.poll_partial(cx)).await
     }
 
     fn enter_cluster(&self, key: ClusterKey) {
