@@ -44,7 +44,10 @@ impl Task {
     /// tells it from others that do the same. Both become labels, so take no name from a request.
     #[must_use = "dropping a task reports its end"]
     pub fn start(task: &'static str, name: impl Display) -> Self {
-        let name = name.to_string();
+        Self::named(task, name.to_string())
+    }
+
+    fn named(task: &'static str, name: String) -> Self {
         let series = Series::new(task, &name);
         series.record(Change::Started);
         tracing::debug!(target: TARGET, task, name, "started");
@@ -85,6 +88,10 @@ impl Task {
 
     /// Reports an attempt that has failed, and that the task repeats by itself.
     pub fn failed(&self, now: Instant, cause: impl Display) {
+        self.report_failure(now, &cause);
+    }
+
+    fn report_failure(&self, now: Instant, cause: &dyn Display) {
         let mut state = self.state();
         self.series.record(Change::Failed);
         if !std::mem::replace(&mut state.is_failing, true) {
@@ -109,9 +116,12 @@ impl Task {
     /// Reports an event that no retry mends, such as a lost lock or a dead letter. `kind` becomes a
     /// label. The lines that are held back go to the level `debug`.
     pub fn incident(&self, now: Instant, kind: &'static str, cause: impl Display) {
+        self.report_incident(now, kind, &cause.to_string());
+    }
+
+    fn report_incident(&self, now: Instant, kind: &'static str, cause: &str) {
         self.series.record(Change::Incident(kind));
         let Self { task, name, .. } = self;
-        let cause = cause.to_string();
         let count = self.state().incidents.entry(kind).or_default().admit(now);
         match count {
             Some(count) => {

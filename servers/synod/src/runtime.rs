@@ -1,5 +1,6 @@
 //! Tasks, time and sockets on tokio or smol. No other module names a runtime.
 
+use std::any::Any;
 use std::hash::{BuildHasher as _, RandomState};
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs as _};
@@ -22,6 +23,8 @@ pub(crate) struct Runtime {
     executor: Executor,
     clock: Arc<dyn Clock>,
 }
+
+type Work = Box<dyn FnOnce() -> Box<dyn Any + Send> + Send>;
 
 #[derive(Clone)]
 enum Executor {
@@ -51,6 +54,11 @@ impl Runtime {
     }
 
     pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        self.spawn_boxed(Box::pin(task));
+    }
+
+    /// A runtime has much code for each type of task, so all tasks have the same type.
+    fn spawn_boxed(&self, task: BoxFuture<'static, ()>) {
         match &self.executor {
             #[cfg(feature = "tokio")]
             Executor::Tokio(handle) => drop(handle.spawn(task)),
@@ -64,6 +72,12 @@ impl Runtime {
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> T {
+        let outcome = self.unblock_boxed(Box::new(|| Box::new(work()))).await;
+        *outcome.downcast().expect("the work returns this type")
+    }
+
+    /// As in [`spawn_boxed`](Self::spawn_boxed), all work has the same type.
+    fn unblock_boxed(&self, work: Work) -> BoxFuture<'static, Box<dyn Any + Send>> {
         let (done, result) = oneshot::channel();
         let work = move || drop(done.send(catch_unwind(AssertUnwindSafe(work))));
         match &self.executor {
@@ -72,11 +86,13 @@ impl Runtime {
             #[cfg(feature = "smol")]
             Executor::Smol => smol::unblock(work).detach(),
         }
-        match result.await {
-            Ok(result) => result.unwrap_or_else(|panic| resume_unwind(panic)),
-            // The runtime is shutting down, and drops the caller's task next.
-            Err(oneshot::Canceled) => std::future::pending().await,
-        }
+        Box::pin(async {
+            match result.await {
+                Ok(result) => result.unwrap_or_else(|panic| resume_unwind(panic)),
+                // The runtime is shutting down, and drops the caller's task next.
+                Err(oneshot::Canceled) => std::future::pending().await,
+            }
+        })
     }
 
     pub(crate) async fn sleep(&self, duration: Duration) {

@@ -182,28 +182,22 @@ impl EventBroadcast {
 
     /// Sends the event that `event` makes, if there is a subscriber.
     pub(crate) fn emit(&self, event: impl FnOnce() -> NodeEvent) {
-        if cfg!(feature = "tracing") {
-            let event = event();
-            #[cfg(feature = "tracing")]
-            event.trace();
-            self.deliver(|| event, false);
-        } else {
-            self.deliver(event, false);
+        if cfg!(feature = "tracing") || self.count.load(Ordering::Relaxed) > 0 {
+            self.deliver(event(), false);
         }
     }
 
     /// Sends the last event and ends all subscriptions.
     pub(crate) fn end(&self, event: NodeEvent) {
-        #[cfg(feature = "tracing")]
-        event.trace();
-        self.deliver(|| event, true);
+        self.deliver(event, true);
     }
 
-    fn deliver(&self, event: impl FnOnce() -> NodeEvent, last: bool) {
+    fn deliver(&self, event: NodeEvent, last: bool) {
+        #[cfg(feature = "tracing")]
+        event.trace();
         if self.count.load(Ordering::Relaxed) == 0 {
             return;
         }
-        let event = event();
         // Tasks are woken after the lock is released: they may subscribe or read events at once.
         let mut wakers = Wakers::new();
         let mut subscribers = lock(&self.subscribers);

@@ -248,14 +248,18 @@ impl Shared {
     pub(crate) fn change(&self, change: impl FnOnce(&mut State)) {
         let mut state = self.lock();
         change(&mut state);
-        let waiting = std::mem::take(&mut state.waiting);
-        drop(state);
-        waiting.into_values().for_each(Waker::wake);
+        wake_all(state);
     }
 
     pub(crate) fn tell(&self, news: News) {
         self.change(|state| state.news.push(news));
     }
+}
+
+fn wake_all(mut state: MutexGuard<'_, State>) {
+    let waiting = std::mem::take(&mut state.waiting);
+    drop(state);
+    waiting.into_values().for_each(Waker::wake);
 }
 
 /// The place of a future among those that wait, which it gives up when it is dropped.
