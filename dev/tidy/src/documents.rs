@@ -3,7 +3,10 @@
 use crate::Tree;
 
 /// What a newcomer types.
-const COMMANDS: [&str; 2] = ["cargo run -p synod-kv -- demo", "cargo test --workspace"];
+const COMMANDS: [&str; 2] = [
+    "cargo run -p synod-kv --no-default-features -- demo",
+    "cargo test --workspace",
+];
 
 /// The first two code blocks of the README, each of one line.
 pub(crate) fn commands(tree: &Tree) -> Vec<String> {

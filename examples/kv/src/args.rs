@@ -15,6 +15,7 @@ use lexopt::prelude::*;
 use synod::{ClientBuilder, Protocol};
 use synod_core::{NodeId, ReadLevel};
 
+#[cfg(feature = "full")]
 use crate::security::TlsArgs;
 use crate::tuning::Tuning;
 use addresses::{address, node_id};
@@ -77,6 +78,7 @@ pub(crate) struct ServeArgs {
     pub(crate) join: bool,
     pub(crate) replace_lost: bool,
     pub(crate) exit_with_stdin: bool,
+    #[cfg(feature = "full")]
     pub(crate) tls: TlsArgs,
     /// Whether the port for clients has TLS, too.
     pub(crate) tls_clients: bool,
@@ -86,11 +88,6 @@ pub(crate) struct ServeArgs {
     pub(crate) disk_limit_bytes: Option<u64>,
     pub(crate) disk_margin_bytes: Option<u64>,
     pub(crate) tuning: Tuning,
-}
-
-/// Returns the commands for operators.
-pub(crate) fn operator() -> synod_ctl::Program {
-    synod_ctl::Program::new("synod-kv").describe_commands(crate::codec::describe)
 }
 
 /// Parses the command line.
@@ -211,6 +208,7 @@ fn serve(mut parser: lexopt::Parser) -> Result<Action, String> {
         join: false,
         replace_lost: false,
         exit_with_stdin: false,
+        #[cfg(feature = "full")]
         tls: TlsArgs::default(),
         tls_clients: false,
         rights: None,
@@ -262,8 +260,13 @@ fn serve(mut parser: lexopt::Parser) -> Result<Action, String> {
             Long("disk-margin") => {
                 args.disk_margin_bytes = Some(number(&mut parser, "--disk-margin", 0, u64::MAX)?);
             }
+            #[cfg(not(feature = "full"))]
+            Long(name) if name.starts_with("tls-") || name == "rights" => {
+                return Err(crate::help::NOT_BUILT.into());
+            }
             Long("tls-clients") => args.tls_clients = true,
             Long("rights") => args.rights = Some(text(&mut parser)?),
+            #[cfg(feature = "full")]
             Long(name) if name.starts_with("tls-") => {
                 let name = name["tls-".len()..].to_owned();
                 args.tls.set(&name, text(&mut parser)?)?;
@@ -279,6 +282,7 @@ fn serve(mut parser: lexopt::Parser) -> Result<Action, String> {
         return Err(missing("serve", "--lease-ms and --max-drift-ms together"));
     }
     args.tls_clients |= args.rights.is_some();
+    #[cfg(feature = "full")]
     if args.tls_clients && !args.tls.has_certificate() {
         return Err(missing(
             "serve",

@@ -122,6 +122,7 @@ impl Decode for Summary {
 }
 
 /// Returns a command as text, for `log dump`.
+#[cfg(feature = "full")]
 pub(crate) fn describe(command: &Bytes, quote: &dyn Fn(&[u8]) -> String) -> String {
     let quote = |bytes: Bytes| quote(&bytes);
     match <(Bytes, Change)>::decode_all(command.clone()) {

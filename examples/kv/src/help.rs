@@ -1,5 +1,9 @@
 //! The texts of `--help`.
 
+#[cfg(not(feature = "full"))]
+pub(crate) const NOT_BUILT: &str = "this program was built with --no-default-features, and has \
+    neither TLS nor the commands for clients and operators; build it again without that option";
+
 pub(crate) const MAIN: &str = "\
 synod-kv: a key-value service that survives the loss of its leader
 

@@ -9,7 +9,8 @@
 //! | `store`, `codec` | the application and the encoding of its commands |
 //! | `serve`, `tuning`, `security` | a node, which is a `synod::Server` |
 //! | `client` | the client, on `synod::RawClient` |
-//! | `commands`, `args`, `help`, `output`, `signals` | the command line; `synod-ctl` has the commands for operators |
+//! | `commands`, `args`, `help`, `output`, `signals` | the command line |
+//! | `operator` | the commands for operators, from `synod-ctl` |
 //! | `offline` | restores and recovery |
 //! | `demo`, `seed` | the demonstration |
 
@@ -20,9 +21,11 @@ mod commands;
 mod demo;
 mod help;
 mod offline;
+mod operator;
 mod output;
 #[cfg(feature = "planted")]
 mod planted;
+#[cfg(feature = "full")]
 mod security;
 mod seed;
 mod serve;
@@ -33,7 +36,7 @@ mod tuning;
 
 use std::process::ExitCode;
 
-use args::{Action, operator};
+use args::Action;
 use output::{flush, log_line, print_line};
 
 pub use args::Addresses;
@@ -54,24 +57,28 @@ const USAGE: u8 = 2;
 
 /// Runs the program.
 pub fn main() -> ExitCode {
-    let action = match args::parse(std::env::args_os().skip(1)) {
-        Ok(Action::Operate) => return operator().run(std::env::args_os().skip(1)),
-        Ok(action) => action,
-        Err(error) => {
-            log_line(&error);
-            flush();
-            return ExitCode::from(USAGE);
-        }
+    run().unwrap_or_else(|error| {
+        log_line(&error);
+        flush();
+        ExitCode::from(USAGE)
+    })
+}
+
+/// Carries out the command line, or fails if it is invalid.
+fn run() -> Result<ExitCode, String> {
+    let action = match args::parse(std::env::args_os().skip(1))? {
+        Action::Operate => return operator::run(),
+        action => action,
     };
     let done = act(action);
     if let Err(error) = &done {
         log_line(error);
     }
     flush();
-    match done {
+    Ok(match done {
         Ok(()) => ExitCode::SUCCESS,
         Err(_) => ExitCode::from(FAILED),
-    }
+    })
 }
 
 fn act(action: Action) -> Result<(), String> {
@@ -91,7 +98,7 @@ fn act(action: Action) -> Result<(), String> {
                 return commands::get_within(cluster, key, bound).await;
             }
             Action::Offline(action) => return offline::run(action).await,
-            Action::Operate => unreachable!("`main` runs the commands for operators"),
+            Action::Operate => unreachable!("`run` passes on the commands for operators"),
         }
         Ok(())
     });

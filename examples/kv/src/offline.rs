@@ -8,6 +8,7 @@ use synod_node::backup::{self, RestoreOptions, Survivor};
 use synod_node::wal::WalConfig;
 
 use crate::args::{Node, OfflineAction, RestoreArgs};
+use crate::operator;
 use crate::output::print_line;
 use crate::store::Store;
 
@@ -52,7 +53,7 @@ async fn restore(args: &RestoreArgs) -> Result<(), String> {
 
 /// Opens the directory of a survivor, and prints its rank and the risks of a recovery.
 fn survivor(data: &Path) -> Result<Survivor, String> {
-    let open = match synod_ctl::protocol_of(data)? {
+    let open = match operator::protocol_of(data)? {
         Protocol::Raft => Survivor::open::<synod_raft::Raft>,
         Protocol::Zab => Survivor::open::<synod_zab::Zab>,
         _ => Survivor::open::<synod_paxos::log::MultiPaxos>,

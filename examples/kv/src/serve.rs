@@ -5,7 +5,6 @@ use std::time::Duration;
 use futures::FutureExt as _;
 use synod::{Event, NodeId, ServerBuilder, StartError};
 use synod_core::ClusterId;
-use synod_node::stream::{ANY_NODE, InsecurePlaintext};
 use synod_node::wal::WalConfig;
 use tokio::time::sleep;
 
@@ -81,16 +80,12 @@ fn configure(args: &ServeArgs) -> Result<ServerBuilder, String> {
     if let Some(age) = args.max_connection_age {
         server = server.transport(move |transport| transport.max_connection_age(age));
     }
-    // A named node has no id yet, and so takes the certificate that all nodes share.
-    let id = match args.node {
-        Node::Numbered(id, _) => id,
-        Node::Named(..) => ANY_NODE,
-    };
-    if let Some(tls) = args.tls.open(args.node.to_string(), id, cluster)? {
+    #[cfg(feature = "full")]
+    if let Some(tls) = args.tls.open(&args.node, cluster)? {
         server = if args.tls_clients {
             server.security(tls.clone(), tls)
         } else {
-            server.security(tls, InsecurePlaintext)
+            server.security(tls, synod_node::stream::InsecurePlaintext)
         };
     }
     if let Some(rights) = &args.rights {

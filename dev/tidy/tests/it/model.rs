@@ -26,7 +26,7 @@ authors.workspace = true
 const README: &str = "# synod
 
 ```sh
-cargo run -p synod-kv -- demo
+cargo run -p synod-kv --no-default-features -- demo
 ```
 
 ```sh

@@ -6,7 +6,8 @@ use bytes::Bytes;
 use lexopt::prelude::*;
 use synod_core::ReadLevel;
 
-use super::{Action, Cluster, millis, next, operator, unexpected};
+use super::{Action, Cluster, millis, next, unexpected};
+use crate::operator;
 
 /// The options of a client, and the other arguments.
 struct ClientArgs {
@@ -44,7 +45,7 @@ fn client(mut parser: lexopt::Parser, command: &str) -> Result<Option<ClientArgs
             other => return Err(unexpected(other)),
         }
     }
-    let (client, servers) = operator().client(command, connection)?;
+    let (client, servers) = operator::client(command, connection)?;
     let cluster = Cluster { client, servers };
     Ok(Some(ClientArgs {
         cluster,
