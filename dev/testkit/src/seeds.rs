@@ -3,7 +3,7 @@
 //! | variable | meaning |
 //! |---|---|
 //! | `SYNOD_SEEDS` | the number of fresh seeds, instead of the default of the test |
-//! | `SYNOD_SEED_BASE` | the number or text from which they are drawn, such as a commit's hash |
+//! | `SYNOD_SEED_BASE` | the number or text from which they are drawn; `.cargo/config.toml` sets it |
 //! | `SYNOD_SEED` | one seed to replay, instead of all others |
 
 use std::env;

@@ -39,7 +39,7 @@ fn each_planted_bug_is_found_and_a_failure_shrinks() {
 }
 
 /// A joint configuration lasts one round trip and few faults hit it, so
-/// these seeds are the same for every commit. A removed leader that stays breaks no
+/// these seeds are the same for every base. A removed leader that stays breaks no
 /// safety property: `tests/it/voters.rs` finds it.
 #[test]
 fn bugs_in_changes_of_the_voters_are_found() {
@@ -61,7 +61,7 @@ fn bugs_in_changes_of_the_voters_are_found() {
     }
 }
 
-/// Each bug must show as a stale read. The seeds are the same for every commit. A grant that is
+/// Each bug must show as a stale read. The seeds are the same for every base. A grant that is
 /// forgotten in a restart needs a rarer schedule: `tests/it/leases.rs` finds it.
 #[test]
 fn bugs_in_leases_are_found() {

@@ -6,17 +6,16 @@ use synod_testkit::{hunt, seeds};
 
 use crate::simulation::{Workload, hunt, simulation};
 
-/// Each bug, with a seed that finds it. Fresh seeds follow if a change has moved its schedule.
-const BUGS: [(Bug, u64); 9] = [
-    (Bug::AnswerBeforeRepair, 6),
-    (Bug::AnswerBeforeDisk, 13_683_993_164_976_493_205),
-    (Bug::DeletionAsAbsence, 4),
-    (Bug::ClockAsVersion, 3_107_566_656_057_425_092),
-    (Bug::ActorReused, 2_511_501_261_304_546_528),
-    (Bug::DropEarly, 1_136_895_180_411_553_114),
-    (Bug::TokenIgnored, 0),
-    (Bug::DependenciesDropped, 4),
-    (Bug::FillingCounts, 5_229_243_594_677_302_700),
+const BUGS: [Bug; 9] = [
+    Bug::AnswerBeforeRepair,
+    Bug::AnswerBeforeDisk,
+    Bug::DeletionAsAbsence,
+    Bug::ClockAsVersion,
+    Bug::ActorReused,
+    Bug::DropEarly,
+    Bug::TokenIgnored,
+    Bug::DependenciesDropped,
+    Bug::FillingCounts,
 ];
 
 /// The events that a campaign must reach, for each thousand seeds.
@@ -55,12 +54,12 @@ fn no_seed_breaks_a_promise() {
 
 #[test]
 fn each_planted_bug_is_found() {
-    for (bug, seed) in BUGS {
-        let campaign = Campaign::new(&seeds::base(), hunt::BUDGET).keep([seed]);
+    for bug in BUGS {
+        let campaign = Campaign::new(&seeds::base(), hunt::BUDGET);
         hunt(bug).find(campaign.threads(1));
     }
     let with = |bug: Option<_>| simulation(bug.unwrap_or(Workload::Faithful));
     let hunt = hunt::Hunt::new(Workload::SilentWithHungDisk, with);
-    let violation = hunt.find(Campaign::new(&seeds::base(), hunt::BUDGET).keep([30]));
+    let violation = hunt.find(Campaign::new(&seeds::base(), hunt::BUDGET));
     assert_eq!(violation.rule, "a healthy quorum serves in time");
 }

@@ -12,6 +12,7 @@ use sim::rules::{
     READS, REAL_TIME, REPLICAS, Rule, VERDICT,
 };
 use synod_sim::Campaign;
+use synod_testkit::hunt::{known_seeds, suggest_seed};
 use synod_testkit::seeds;
 use synod_zookeeper::planted;
 
@@ -81,12 +82,14 @@ fn each_planted_bug_is_found() {
     let is_listed = |&bug| PLANTED.iter().any(|&(it, _)| it == Bug::Server(bug));
     assert!(planted::Bug::ALL.iter().all(is_listed));
     let base = seeds::base();
-    let campaign = Campaign::new(&base, BUDGET);
     for &(bug, rule) in PLANTED {
+        let name = format!("{bug:?}: {rule}");
+        let campaign = Campaign::new(&base, BUDGET).keep(known_seeds(&name));
         let found = (0..BUDGET).find(|&place| sim::breaks(bug, rule, campaign.seed(place)));
         let Some(place) = found else {
             panic!("{bug:?} does not break \"{rule}\" in {BUDGET} seeds from {base}");
         };
         println!("| {bug:?} | {rule} | {} |", place + 1);
+        suggest_seed(&name, campaign.seed(place));
     }
 }
