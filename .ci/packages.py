@@ -1,5 +1,5 @@
-"""Lists packages of the workspace from `cargo metadata`: the published ones, all examples,
-or the programs that are documented."""
+"""Lists packages of the workspace from `cargo metadata`: all, the published ones, those with
+long tests, all examples, or the programs that are documented."""
 
 import json
 import sys
@@ -7,6 +7,10 @@ import sys
 wanted = sys.argv[1]
 for package in json.load(sys.stdin)["packages"]:
     name = package["name"]
+    if wanted == "all":
+        print(name)
+    if wanted == "long" and any(target["name"] == "long" for target in package["targets"]):
+        print(name)
     if wanted == "published" and package["publish"] is None:
         print(name)
     if wanted == "examples":

@@ -57,17 +57,18 @@ stage_released_tests() {
     checked python3 .ci/released.py changes "$newest"
 }
 
-# The other command that README.md tells a newcomer to type, and what it must say. The program is the one
-# that was built with the tests.
+# The other command that README.md tells a newcomer to type, and what it must say.
 stage_demo() {
+    local demo=(-p synod-kv --no-default-features)
     apt procps pgrep
-    # With an example, so that it is built with the features of the tests: nothing is left to build.
-    cargo build --workspace --bins --example outage
-    demonstrate "$CARGO_TARGET_DIR/debug/synod-kv"
+    cargo build "${demo[@]}"
+    demonstrate cargo run --quiet "${demo[@]}" --
     if pgrep -f "$CARGO_TARGET_DIR/debug/synod-kv" >/dev/null; then
         say 'the demonstration has left a process behind'
         return 1
     fi
+    # This build has no TLS, and must say so.
+    grep -e --no-default-features <<<"$("$CARGO_TARGET_DIR/debug/synod-kv" serve --tls-cert node.pem 2>&1)"
 }
 
 # Runs the demonstration of the `synod-kv` that the arguments start, and checks its result.
@@ -85,7 +86,7 @@ demonstrate() {
 
 # The operator's steps, as the pages of the manual have them.
 stage_manual() {
-    # As in `demo`.
+    # With an example, so that it is built with the features of the tests: nothing is left to build.
     cargo build --workspace --bins --example outage
     python3 .ci/manual.py "$CARGO_TARGET_DIR/debug"
 }
@@ -117,7 +118,7 @@ run_examples() {
     return "$failed"
 }
 
-# Prints names from the manifests: `packages published`, `packages examples` or `packages documented`.
+# Prints names from the manifests: `packages all`, `published`, `long`, `examples` or `documented`.
 packages() {
     cargo metadata --no-deps --format-version 1 | python3 .ci/packages.py "$1"
 }
@@ -202,28 +203,21 @@ stage_fuzz_inputs() {
     cargo run --manifest-path dev/fuzz/Cargo.toml --example replay --no-default-features
 }
 
-# The part of `long` that fits into the run of each commit: Raft, Paxos and ZAB, without the modules that hunt planted bugs.
-stage_long_consensus() {
-    long_tests --package=synod-{paxos,raft,zab} -- --skip planted::
-}
-
-# `cargo long-tests` under the name of the profile `test`. Under another name, cargo builds all foreign crates again.
-long_tests() {
-    # One unit for each crate lets the compiler inline across modules.
-    checked cargo test --test long --no-fail-fast \
-        --config profile.test.opt-level=2 --config profile.test.codegen-units=1 \
-        --config 'profile.test.package."*".opt-level=0' "$@"
-}
-
-# The explorations, each campaign on fresh seeds, and the hunts for planted bugs.
+# The explorations, the campaigns and the hunts for planted bugs. This is `cargo long-tests` under the name of the profile `test`.
+# Under another name, cargo builds all foreign crates again.
 stage_long() {
-    long_tests --workspace
+    # One unit for each crate lets the compiler inline across modules.
+    checked cargo test --workspace --test long --no-fail-fast \
+        --config profile.test.opt-level=2 --config profile.test.codegen-units=1 \
+        --config 'profile.test.package."*".opt-level=0'
 }
 
 # 500 clusters on other seeds, for each campaign that names rare events. So many clusters must reach those events.
 stage_rare_events() {
-    export SYNOD_SEED_BASE="$SYNOD_SEED_BASE more" SYNOD_SEEDS=${SYNOD_SEEDS:-500}
+    export SYNOD_SEED_BASE="${SYNOD_SEED_BASE:-} more" SYNOD_SEEDS=${SYNOD_SEEDS:-500}
     checked cargo long-tests --workspace --no-fail-fast no_seed
+    # The simulators must find their planted bugs without the known seeds, too.
+    SYNOD_BASES=1 checked cargo long-tests --workspace --no-fail-fast planted
     checked cargo test --profile long -p synod --lib simulation
     checked cargo test --profile long -p synod-cap --test it no_seed
     # The checker of linearizability beside its references, on twenty times as many histories.
@@ -318,6 +312,7 @@ stage_features() {
     mapfile -t names < <(packages published)
     cargo clippy "${names[@]/#/--package=}" --lib -- -D warnings
     cargo clippy -p synod-kv -- -D warnings
+    cargo clippy -p synod-kv --no-default-features -- -D warnings
     cargo clippy -p synod --lib --no-default-features --features smol -- -D warnings
     cargo clippy --package=synod-{cache,commit,id,limit,lock} --lib --no-default-features -- -D warnings
 }

@@ -2,9 +2,14 @@
 
 import contextlib
 import io
+import tempfile
 import unittest
+from pathlib import Path
+from typing import ClassVar
 
+import changed
 import manual
+import released_changes
 import released_exceptions
 import results
 
@@ -67,3 +72,98 @@ class Exceptions(unittest.TestCase):
         ]:
             with self.subTest(rule), self.assertRaisesRegex(ValueError, rule):
                 self.changed(*entry)
+
+
+def write(root: Path, files: dict[str, str]) -> None:
+    for name, text in files.items():
+        (root / name).parent.mkdir(parents=True, exist_ok=True)
+        (root / name).write_text(text)
+
+
+class ReleasedChanges(unittest.TestCase):
+    MAIN = "p/tests/it/main.rs"
+    TREE: ClassVar = {
+        "dev/testkit/src/lib.rs": "pub mod net;\npub mod wait;\n",
+        "dev/testkit/src/net.rs": "use crate::wait::PATIENCE;\n",
+        "dev/testkit/src/wait.rs": "const PATIENCE: u8 = 1;\n",
+        "docs/page.md": "a page",
+        "p/Cargo.toml": '[dev-dependencies]\np = { features = ["tls"] }\n',
+        "p/src/main.rs": "mod options;\n",
+        "p/src/options.rs": "const PORT: u8 = 1;\n",
+        "p/tests/golden.txt": "1",
+        MAIN: "mod a;\nmod b;\nmod c;\nmod support;\nfn main() { trials![plain;\n    a::one,\n    b::two,\n] }\n",
+        "p/tests/it/a.rs": "use crate::{support};\n#[test]\nfn one() { assert!(x); }\n",
+        "p/tests/it/b.rs": '#[tokio::test]\nfn two() { synod_testkit::net::port(); read("../docs/page.md"); }\n',
+        "p/tests/it/c.rs": "impl Rig { fn helper() {} }\n",
+        "p/tests/it/support.rs": "struct Rig(u8);\n",
+    }
+
+    def compare(self, file: str, was: str, now: str) -> released_changes.Program:
+        root = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        release, today = root / "release", root / "today"
+        write(release, self.TREE)
+        self.assertIn(was, self.TREE[file])
+        edited = {**self.TREE, file: self.TREE[file].replace(was, now)}
+        write(today, {name: text for name, text in edited.items() if text})
+        return released_changes.compare(release, today, release / "p", release / self.MAIN, [release / "p/src/main.rs"])
+
+    def test_an_edit_selects_the_tests_that_it_can_affect(self) -> None:
+        everything = "main a b c support"
+        for expected, *edit in [
+            ("a", "p/tests/it/a.rs", "assert!(x)", "assert!(!x)"),
+            ("a", "p/tests/it/a.rs", "#[test]", "#[test]\n#[cfg(any())]"),
+            ("a", "p/tests/it/a.rs", self.TREE["p/tests/it/a.rs"], ""),
+            ("a support", "p/tests/it/support.rs", "u8", "u16"),
+            ("a c support", "p/tests/it/c.rs", "{} }", "{ exit() } }"),
+            ("b", "dev/testkit/src/wait.rs", "1", "2"),
+            ("b", "docs/page.md", "a page", "another page"),
+            (everything, self.MAIN, "mod b;\n", ""),
+            (everything, self.MAIN, "mod b;\n", '#[path = "other.rs"]\nmod b;\n'),
+            (everything, self.MAIN, "    b::two,\n", ""),
+            (everything, "p/tests/golden.txt", "1", "2"),
+            (everything, "p/src/options.rs", "1", "2"),
+            (everything, "p/Cargo.toml", '"tls"', ""),
+            ("", "p/Cargo.toml", '"tls"', '"tls", "smol"'),
+            ("", "p/tests/it/a.rs", "#[test]", "\n/// A comment.\n#[test]"),
+            ("", self.MAIN, "mod b;\n", "mod b;\nmod new;\n"),
+            ("", self.MAIN, "    b::two,\n", "    b::two,\n    new::three,\n"),
+        ]:
+            with self.subTest(edit):
+                self.assertEqual(" ".join(module.file.stem for module in self.compare(*edit).changed), expected)
+
+    def test_only_the_changed_tests_stay_on(self) -> None:
+        program = self.compare("p/tests/it/b.rs", "port", "address")
+        released_changes.turn_off_unchanged([program])
+        main, a, b, *_ = (module.file.read_text() for module in program.modules)
+        self.assertEqual(main, self.TREE[self.MAIN].replace("    a::one,\n", ""))
+        self.assertNotIn("#[test]", a)
+        self.assertEqual(b, self.TREE["p/tests/it/b.rs"])
+
+
+class Changed(unittest.TestCase):
+    def test_a_file_affects_its_readers_and_the_users_of_its_library(self) -> None:
+        root = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        write(root, {
+            "page.md": "",
+            "log/src/lib.rs": '#![doc = include_str!("../README.md")]',
+            "log/README.md": "",
+            "log/tests/rig.rs": 'read("../page.md")',
+            "tour/src/lib.rs": '#[path = "../../log/tests/rig.rs"]\nmod rig;',
+        })
+        packages = [
+            changed.Package("log", root / "log", library_uses=set(), uses=set()),
+            changed.Package("server", root / "server", library_uses={"log"}, uses={"log"}),
+            changed.Package("ids", root / "ids", library_uses=set(), uses={"server"}),
+            changed.Package("shop", root / "shop", library_uses={"ids"}, uses={"ids"}),
+            changed.Package("tour", root / "tour", library_uses=set(), uses=set()),
+        ]
+        for file, expected in [
+            ("log/src/deleted.rs", {"log", "server", "ids"}),
+            ("log/README.md", {"log", "server", "ids"}),
+            ("server/tests/it.rs", {"server"}),
+            ("ids/Cargo.toml", {"ids", "shop"}),
+            ("page.md", {"log", "tour"}),
+            ("other.md", set()),
+        ]:
+            with self.subTest(file):
+                self.assertEqual(changed.affected({root / file}, packages), expected)

@@ -3,7 +3,7 @@ name: CI
 on:
   push:
   pull_request:
-  # The nightly run, and one on request, have the stages of `bash .ci/run all`.
+  # The nightly run, and one on request, have the stages and the fresh seeds of `bash .ci/run fresh all`.
   schedule:
     - cron: "17 2 * * *"
   workflow_dispatch:
@@ -68,5 +68,5 @@ jobs:
       - uses: actions/checkout@v4
       - run: rustup toolchain install 1.95 && rustup default 1.95
       - uses: Swatinem/rust-cache@v2
-      - run: cargo run -p synod-kv -- demo
+      - run: cargo run -p synod-kv --no-default-features -- demo
       - run: cargo test --workspace --no-fail-fast
