@@ -14,6 +14,7 @@ use synod_core::replicated_log::{Entry, LogLoaded, LogRecord, Stamp};
 use synod_core::{GroupId, LogIndex, Storage};
 use synod_node::wal::sim_files::SimFiles;
 use synod_node::wal::{Directory, OsDirectory, Wal, WalConfig};
+use synod_store::system::resolve;
 use synod_testkit::storage::{load_entries, put_entries};
 
 fn put(index: u64) -> Batch<LogRecord> {
@@ -29,6 +30,11 @@ fn on_disk() -> (tempfile::TempDir, Wal) {
     let directory = tempfile::tempdir().unwrap();
     let wal = open(directory.path()).unwrap();
     (directory, wal)
+}
+
+/// Returns the path by which errors name a file. The log resolves symbolic links.
+fn place_of(directory: &Path, name: &str) -> String {
+    resolve(directory).unwrap().join(name).display().to_string()
 }
 
 #[test]
@@ -63,7 +69,7 @@ fn a_second_start_on_the_same_directory_is_refused() {
     let clone = wal.clone();
     drop(wal);
     let refused = open(directory.path()).map(|_| ());
-    let place = directory.path().join("lock").display().to_string();
+    let place = place_of(directory.path(), "lock");
     assert_eq!(refused, Err(StorageError::InUse { place }));
     drop(clone);
     open(directory.path()).unwrap();
@@ -106,7 +112,8 @@ fn another_group_and_a_later_version_are_refused() {
     );
 
     // The layout version is the first byte in the frame of the header, after the magic.
-    let path = directory.path().join("log-0000000000000001.wal");
+    let name = "log-0000000000000001.wal";
+    let path = directory.path().join(name);
     let bytes = Bytes::from(fs::read(&path).unwrap());
     let mut rest = bytes.slice(8..);
     let (group, body) = read_frame(&mut rest, bytes.len()).unwrap();
@@ -118,7 +125,7 @@ fn another_group_and_a_later_version_are_refused() {
     later.extend_from_slice(&rest);
     fs::write(&path, &later).unwrap();
     let refused = open(directory.path()).map(|_| ());
-    let place = path.display().to_string();
+    let place = place_of(directory.path(), name);
     let expected = StorageError::Version {
         place,
         found: 2,
