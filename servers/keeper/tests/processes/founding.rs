@@ -155,7 +155,8 @@ async fn foreign_or_damaged_data_is_not_taken_for_an_empty_directory() {
         fs::create_dir_all(&foreign).unwrap();
         fs::write(foreign.join(name), "ZK").unwrap();
         let refused = Keeper::start(config("")).await;
-        assert!(matches!(refused, Err(Error::ForeignData(path)) if path == foreign));
+        let resolved = foreign.canonicalize().unwrap();
+        assert!(matches!(refused, Err(Error::ForeignData(path)) if path == resolved));
         assert!(!data.join("synod").exists());
         fs::remove_file(foreign.join(name)).unwrap();
     }

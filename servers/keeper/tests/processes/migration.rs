@@ -376,7 +376,7 @@ fn compressed_snapshots_are_read_and_damaged_ones_are_refused() {
     let check = ["import", "--check"];
     let summary = || Some(run(&one, 0, &check).unwrap().lines().next()?.to_owned());
     let expected = summary();
-    let path = snapshot(&one);
+    let path = snapshot(&one).canonicalize().unwrap();
     let plain = fs::read(&path).unwrap();
 
     // The logs do not lead from the whole snapshot to the damaged one.
