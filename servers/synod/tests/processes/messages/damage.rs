@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use synod::{Protocol, Server};
+use synod_store::system::resolve;
 use synod_testkit::wait::eventually;
 
 use super::{cluster, copy, start, stops};
@@ -89,7 +90,7 @@ pub(super) async fn deleted_files(log: Log) {
         fs::remove_file(&watermark).unwrap();
         eventually(async || watermark.exists()).await;
 
-        let segment = newest(&site.data(1), "log-");
+        let segment = newest(&resolve(&site.data(1)).unwrap(), "log-");
         fs::remove_file(&segment).unwrap();
         log.says(&[&segment.to_string_lossy(), "was deleted"]).await;
         eventually(async || !is_damaged(&server).await).await;
