@@ -1,5 +1,9 @@
 //! Tests of the command line and its error messages.
 
+use std::io::ErrorKind;
+use std::net::TcpStream;
+use std::time::Duration;
+
 use synod_testkit::net::free_address;
 
 use crate::support::{refuses, run};
@@ -98,5 +102,20 @@ fn without_nodes_it_says_so() {
     let put = run(&format!("put --cluster 1={absent} k v"));
     put.complains(1, &format!("no answer within 5 s from {absent}"));
     put.complains(1, "did not happen");
-    put.complains(1, "Connection refused");
+    put.complains(
+        1,
+        &format!("no answer from {absent}: {}", failure_at(&absent)),
+    );
+}
+
+/// Returns the reason that a client gives for a closed port. Windows refuses a connection only
+/// after 2 s, and the client gives up earlier.
+fn failure_at(closed: &str) -> String {
+    let within = Duration::from_millis(800);
+    let error = TcpStream::connect_timeout(&closed.parse().unwrap(), within).unwrap_err();
+    if error.kind() == ErrorKind::TimedOut {
+        return "timed out".into();
+    }
+    assert_eq!(error.kind(), ErrorKind::ConnectionRefused);
+    error.to_string()
 }
