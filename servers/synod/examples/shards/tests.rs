@@ -24,6 +24,7 @@ use crate::cluster::{Ports, settled};
 use crate::database::{Database, GroupStorage, Storages};
 use crate::demo::{check, key_of_each_shard};
 use crate::layout::{Address, Change, DIRECTORY, Layout};
+use crate::open_files::reserve_clusters;
 use crate::store::Write;
 use crate::wire::{Connection, Request};
 use crate::{Result, serve};
@@ -213,6 +214,7 @@ struct Site {
 impl Site {
     /// Starts the hosts, and creates the shards.
     async fn found() -> Self {
+        reserve_clusters(1);
         let mut site = Self {
             directory: tempfile::tempdir().unwrap(),
             ports: Ports::reserve().unwrap(),
@@ -343,7 +345,7 @@ async fn a_move_survives_a_crash_at_each_step() {
     // Each step is a write on at least three hosts.
     let budgets = Mutex::new((0..).step_by(3));
     let next = || budgets.lock().unwrap().next().unwrap();
-    let workers = (0..4).map(async |_| while move_with_crashes(next()).await {});
+    let workers = (0..reserve_clusters(4)).map(async |_| while move_with_crashes(next()).await {});
     futures::future::join_all(workers).await;
     assert!(next() > 50, "the crashes have ended early");
 }

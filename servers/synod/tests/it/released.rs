@@ -98,7 +98,7 @@ impl Cluster {
 async fn a_cluster_continues_on_every_protocol() {
     for (release, file, is_named) in CLUSTERS {
         let recording = recorded!(release, file);
-        join_all(PROTOCOLS.map(async |protocol| {
+        join_clusters(PROTOCOLS.map(async |protocol| {
             let cluster = Cluster::unpack(&recording, protocol.as_str(), is_named);
             cluster.count_on(protocol).await;
         }))
@@ -108,7 +108,7 @@ async fn a_cluster_continues_on_every_protocol() {
 
 #[tokio::test]
 async fn a_backup_becomes_a_new_cluster() {
-    join_all(CLUSTERS.map(async |(release, file, is_named)| {
+    join_clusters(CLUSTERS.map(async |(release, file, is_named)| {
         let cluster = Cluster::unpack(&recorded!(release, file), "backup", is_named);
         for id in 1..=3 {
             let file = cluster.site.root.path().join("orders");
@@ -133,18 +133,22 @@ async fn a_directory_keeps_the_name_of_its_node() {
 /// The copy has a later start than its peers know, so only its own mark shows that it is older.
 #[tokio::test]
 async fn an_older_copy_abstains_until_it_has_caught_up() {
-    join_all(["bb99846e", "845aac3e"].map(|release| abstains(release, "copy"))).await;
+    for release in ["bb99846e", "845aac3e"] {
+        abstains(release, "copy").await;
+    }
 }
 
 /// Node 2 stopped before the lost record was written, so only node 3 knows of the loss.
 #[tokio::test]
 async fn a_node_with_a_cut_log_abstains_until_it_has_caught_up() {
-    join_all(["cut", "marked"].map(|name| abstains("845aac3e", name))).await;
+    for name in ["cut", "marked"] {
+        abstains("845aac3e", name).await;
+    }
 }
 
 async fn abstains(release: &str, name: &str) {
     let recording = recorded!(release, "voters.txt");
-    join_all(PROTOCOLS.map(async |protocol| {
+    join_clusters(PROTOCOLS.map(async |protocol| {
         let cluster = Cluster::unpack(&recording, &format!("{name}/{protocol}"), true);
         let starts = [3, 2].map(|id| serve(cluster.node(id).protocol(protocol)));
         let servers = soon(join_all(starts)).await;
@@ -160,12 +164,14 @@ async fn abstains(release: &str, name: &str) {
 
 #[tokio::test]
 async fn a_voter_with_most_of_the_weight_leads_alone() {
-    join_all(["bb99846e", "845aac3e"].map(weights)).await;
+    for release in ["bb99846e", "845aac3e"] {
+        weights(release).await;
+    }
 }
 
 async fn weights(release: &str) {
     let recording = recorded!(release, "voters.txt");
-    join_all([Protocol::Raft, Protocol::Zab].map(async |protocol| {
+    join_clusters([Protocol::Raft, Protocol::Zab].map(async |protocol| {
         let cluster = Cluster::unpack(&recording, &format!("weights/{protocol}"), true);
         let heavy = soon(serve(cluster.node(1).protocol(protocol))).await;
         wait_for(heavy.node(), |it| it.leader == Some(it.node)).await;
@@ -189,7 +195,9 @@ fn database(recording: &str, id: u64) -> Disk {
 
 #[tokio::test]
 async fn a_durable_state_keeps_its_version_timer_and_feed() {
-    join_all(LATER.map(durable_state)).await;
+    for release in LATER {
+        durable_state(release).await;
+    }
 }
 
 async fn durable_state(release: &str) {
@@ -227,13 +235,13 @@ async fn durable_state(release: &str) {
 
     // Only nodes with empty databases read their snapshots and replay their logs.
     let databases = [1, 2, 3].map(|id| database(&recording, id));
-    join_all([continue_on(databases), continue_on(Default::default())]).await;
+    join_clusters([continue_on(databases), continue_on(Default::default())]).await;
 }
 
 /// The founder would stop if the cluster had no origin, or one with another digest.
 #[tokio::test]
 async fn a_late_founder_with_the_imported_rows_is_accepted() {
-    join_all(["bb99846e", "845aac3e"].map(late_founder)).await;
+    join_clusters(["bb99846e", "845aac3e"].map(late_founder)).await;
 }
 
 async fn late_founder(release: &str) {

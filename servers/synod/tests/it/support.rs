@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
+use futures::{FutureExt as _, StreamExt as _, stream};
 use serde::{Deserialize, Serialize};
 use synod::Protocol::{FastPaxos, MultiPaxos, Raft, Zab};
 use synod::core::Status;
@@ -24,6 +25,7 @@ pub(crate) use synod_testkit::net::free_address;
 use synod_testkit::wait::eventually;
 use tempfile::TempDir;
 
+use crate::open_files::reserve_clusters;
 use crate::own_io::{equip, on_own_io};
 
 pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
@@ -33,6 +35,9 @@ pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
 const ELECTION_ROUND: Duration = Duration::from_millis(500);
 
 pub(crate) const PROTOCOLS: [Protocol; 4] = [Raft, MultiPaxos, FastPaxos, Zab];
+
+/// The protocols that have a machine of their own.
+const LOGS: [Protocol; 3] = [Raft, MultiPaxos, Zab];
 
 /// Implements `Replicated`. Without types for it, the query returns nothing.
 #[allow(unused_macros, reason = "the quick tests define no state")]
@@ -84,6 +89,7 @@ pub(crate) struct Site {
 
 impl Site {
     pub(crate) fn new(nodes: u64) -> Self {
+        reserve_clusters(1);
         let list = || {
             String::from_iter((1..=nodes).map(|id| format!("{id}={},", free_address())))
                 .parse()
@@ -178,12 +184,23 @@ impl Site {
 
 /// Runs a test on each protocol, and also on a second storage and a second network.
 pub(crate) async fn on_all<F: Future<Output = ()>>(test: impl Fn(Protocol) -> F) {
-    tokio::join!(on_each_log(&test), on_own_io(async { test(Raft).await }));
+    let on_logs = LOGS.into_iter().map(|it| test(it).left_future());
+    let on_own = on_own_io(async { test(Raft).await }).right_future();
+    join_clusters(on_logs.chain([on_own])).await;
 }
 
-/// Runs a test at the same time on each protocol that has a machine of its own.
+/// Runs a test on each protocol that has a machine of its own.
 pub(crate) async fn on_each_log<F: Future<Output = ()>>(test: impl Fn(Protocol) -> F) {
-    join_all([Raft, MultiPaxos, Zab].map(test)).await;
+    join_clusters(LOGS.map(test)).await;
+}
+
+/// Runs cases that each have a cluster, at the same time as far as the limit on open files allows.
+pub(crate) async fn join_clusters(cases: impl IntoIterator<Item: Future<Output = ()>>) {
+    let cases = Vec::from_iter(cases);
+    let at_once = reserve_clusters(cases.len());
+    stream::iter(cases)
+        .for_each_concurrent(at_once, |it| it)
+        .await;
 }
 
 pub(crate) async fn soon<T>(future: impl Future<Output = T>) -> T {

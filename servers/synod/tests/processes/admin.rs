@@ -15,7 +15,7 @@ use crate::balancer::Balancer;
 use crate::faults::{Gate, gated};
 use crate::support::{
     Counters, PATIENCE, PROTOCOLS, Site, all_founded, assert_members, assert_says, fails_with,
-    patient, refuses, serve, soon, stop_all,
+    join_clusters, patient, refuses, serve, soon, stop_all,
 };
 
 async fn count(site: &Site) -> u64 {
@@ -25,7 +25,7 @@ async fn count(site: &Site) -> u64 {
 
 #[tokio::test]
 async fn members_change_idempotently_and_restart_with_outdated_peers() {
-    futures::future::join_all(PROTOCOLS.map(|protocol| Box::pin(change_members(protocol)))).await;
+    join_clusters(PROTOCOLS.map(|protocol| Box::pin(change_members(protocol)))).await;
 }
 
 async fn change_members(protocol: Protocol) {
@@ -172,7 +172,7 @@ async fn a_backup_of_several_chunks_is_restored_on_every_protocol() {
             Ok(2)
         );
     };
-    futures::future::join_all(PROTOCOLS.map(restore_on)).await;
+    join_clusters(PROTOCOLS.map(restore_on)).await;
 }
 
 #[tokio::test]

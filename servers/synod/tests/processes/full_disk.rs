@@ -9,7 +9,8 @@ use synod::store::{Records, Store as _, StoreError};
 use synod::{Protocol, RequestError, Server, ServerBuilder};
 
 use crate::support::{
-    Counters, PATIENCE, PROTOCOLS, Site, assert_says, free_address, serve, soon, wait_for,
+    Counters, PATIENCE, PROTOCOLS, Site, assert_says, free_address, join_clusters, serve, soon,
+    wait_for,
 };
 
 const MIB: u64 = 1 << 20;
@@ -115,7 +116,7 @@ async fn keeps_within_its_limit(protocol: Protocol) {
 
 #[tokio::test]
 async fn every_protocol_keeps_within_its_limit_and_refuses_commands_until_there_is_room() {
-    futures::future::join_all(PROTOCOLS.map(keeps_within_its_limit)).await;
+    join_clusters(PROTOCOLS.map(keeps_within_its_limit)).await;
 }
 
 #[tokio::test]

@@ -11,13 +11,13 @@ use std::path::Path;
 use std::time::Duration;
 
 use futures::FutureExt as _;
-use futures::future::{LocalBoxFuture, join_all};
+use futures::future::LocalBoxFuture;
 use synod::{FailureKind, Server, ServerBuilder};
 use synod_testkit::wait::eventually;
 
 use crate::fake::Disk;
 use crate::pods::Log;
-use crate::support::{Counters, PATIENCE, Site, all_founded};
+use crate::support::{Counters, PATIENCE, Site, all_founded, join_clusters};
 
 type Scene = fn(Log) -> LocalBoxFuture<'static, ()>;
 
@@ -93,10 +93,12 @@ async fn slow_query(log: Log) {
 
 async fn assert_printed(page: &str, scenes: &[Scene], further: &[&str]) {
     let logs = Vec::from_iter(scenes.iter().map(|_| Log::default()));
-    let played = scenes.iter().zip(&logs).map(|(it, log)| it(log.clone()));
-    let played = tokio::time::timeout(4 * PATIENCE, join_all(played)).await;
+    let play = async |(scene, log): (&Scene, &Log)| {
+        let played = tokio::time::timeout(4 * PATIENCE, scene(log.clone())).await;
+        assert!(played.is_ok(), "a scene hangs: {}", log.text());
+    };
+    join_clusters(scenes.iter().zip(&logs).map(play)).await;
     let printed = Vec::from_iter(logs.iter().map(Log::text)).join("\n");
-    assert!(played.is_ok(), "a scene hangs: {printed}");
 
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     // A package has no manual. There, each scene still waits for the events that it provokes.

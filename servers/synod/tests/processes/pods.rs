@@ -10,6 +10,7 @@ use tempfile::TempDir;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
+use crate::open_files::reserve_clusters;
 use crate::own_io::equip;
 use crate::support::{Counters, PATIENCE, free_address};
 
@@ -66,6 +67,7 @@ pub(crate) struct Pods {
 
 impl Pods {
     pub(crate) fn new(protocol: Protocol) -> Self {
+        reserve_clusters(1);
         Self {
             root: TempDir::new().unwrap(),
             protocol,

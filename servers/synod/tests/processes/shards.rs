@@ -7,6 +7,7 @@ use synod::{Client, Server, StartError};
 use synod_hashring::KeyHash;
 use synod_testkit::net::reserve_ports;
 
+use crate::open_files::reserve_clusters;
 use crate::support::{Counters, all_ready, stop_all};
 
 const SHARDS: u16 = 4;
@@ -36,6 +37,8 @@ fn client(shards: &[Server<Counters>], key: &str) -> Client<Counters> {
 
 #[tokio::test]
 async fn each_host_reaches_each_key() {
+    // Twelve nodes need a few more files than one cluster with clients.
+    reserve_clusters(2);
     let root = tempfile::tempdir().unwrap();
     let mut ports = reserve_ports().step_by(SHARDS.into());
     let hosts = ["a", "b", "c"].map(|name| (name, "127.0.0.1", ports.next().unwrap()));

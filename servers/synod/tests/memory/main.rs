@@ -1,5 +1,19 @@
 //! Clients that stall inside a request, read no responses, or watch too much.
+//!
+//! Some tests need hundreds of connections. This harness lets them report themselves as ignored if
+//! the process may not open so many files.
+#![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
+#[path = "../shared/open_files.rs"]
+mod open_files;
+#[allow(dead_code, unused_imports, reason = "`it` uses the rest")]
+#[path = "../it/own_io.rs"]
+mod own_io;
+#[path = "../it/support.rs"]
+mod support;
+
+use std::process::ExitCode;
+use std::thread;
 use std::time::Duration;
 
 use bytes::{BufMut as _, BytesMut};
@@ -12,12 +26,56 @@ use synod::core::{Encode as _, GroupId, LogIndex, StateMachine as _};
 use synod::node::stream::{BoxStream, TokioTcp};
 use synod::{Client, ReadLevel, Replicated, Server, ServerBuilder, Typed};
 use synod_testkit::process::under_memory_cap;
+use synod_testkit::trials::{self, Trial, needing, plain};
 use tokio::time::timeout;
 
 use crate::support::{PATIENCE, Site, soon};
 
 /// Less than the shortest time-out of a connection, so that only the budgets can end one.
 const SOON: Duration = Duration::from_secs(12);
+
+/// Without the budgets, this many clients exceed the cap on the memory of the process.
+const CROWD: usize = 200;
+
+/// The buffers of this many connections together would exceed the least `client_memory`.
+const IDLE: usize = 400;
+
+fn main() -> ExitCode {
+    let crowds = synod_testkit::trials![with_crowd;
+        many_watchers_stay_within_the_memory_for_clients,
+        many_slow_senders_stay_within_the_memory_for_clients,
+        many_stalled_readers_stay_within_the_memory_for_clients,
+    ];
+    let idle = synod_testkit::trials![with_idle; idle_connections_keep_no_buffers,];
+    let others = synod_testkit::trials![plain;
+        stalled_requests_make_room_for_other_clients,
+        a_client_that_reads_no_answers_leaves_room_for_those_of_others,
+    ];
+    // In sequence, so that each test has all files of the process.
+    trials::run_in_sequence(crowds.into_iter().chain(idle).chain(others).collect())
+}
+
+fn with_crowd(name: &'static str, test: fn()) -> Trial {
+    let find = || {
+        let is_linux = cfg!(target_os = "linux").then_some(());
+        is_linux.ok_or("needs Linux's limit on memory")?;
+        require_connections(CROWD)
+    };
+    needing(name, find, move |()| {
+        // `under_memory_cap` finds the test by the name of its thread.
+        let thread = thread::Builder::new().name(name.into());
+        thread.spawn(test).unwrap().join().unwrap();
+    })
+}
+
+fn with_idle(name: &'static str, test: fn()) -> Trial {
+    needing(name, || require_connections(IDLE), move |()| test())
+}
+
+/// Both ends of each connection are in this process.
+fn require_connections(count: usize) -> Result<(), String> {
+    open_files::require(2 * count)
+}
 
 /// A state that returns the length of a command, and a text of the length in a query.
 #[derive(Serialize, Deserialize)]
@@ -80,8 +138,8 @@ fn watch() -> BytesMut {
     frame
 }
 
-/// Lets 200 clients send `requests` to a server with 16 MiB for them, until it has closed 50 of
-/// them. They read nothing, and an ordinary client is served among them.
+/// Lets [`CROWD`] clients send `requests` to a server with 16 MiB for them, until it has closed 50
+/// of them. They read nothing, and an ordinary client is served among them.
 #[tokio::main(flavor = "current_thread")]
 async fn crowd(requests: &[u8]) {
     let site = Site::new(1);
@@ -89,7 +147,7 @@ async fn crowd(requests: &[u8]) {
     let (_server, client) = start(&site, node.client_memory(16 << 20)).await;
     let mut idle = send(&site, &[]).await;
     let mut streams = Vec::new();
-    for _ in 0..200 {
+    for _ in 0..CROWD {
         streams.push(send(&site, &[]).await);
     }
 
@@ -108,35 +166,29 @@ async fn crowd(requests: &[u8]) {
     idle.read_exact(&mut [0]).await.unwrap();
 }
 
-#[test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux's limit on memory")]
 fn many_watchers_stay_within_the_memory_for_clients() {
     under_memory_cap(64, || crowd(&watch().repeat(200)));
 }
 
-#[test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux's limit on memory")]
 fn many_slow_senders_stay_within_the_memory_for_clients() {
     let mut part = vec![0; 40 << 10];
     part[..4].copy_from_slice(&(4_u32 << 20).to_le_bytes());
     under_memory_cap(64, || crowd(&part));
 }
 
-#[test]
-#[cfg_attr(not(target_os = "linux"), ignore = "needs Linux's limit on memory")]
 fn many_stalled_readers_stay_within_the_memory_for_clients() {
     // The node has 64 MiB for answers, too. These are too short to wait for a budget.
     let requests = query(16_000, ReadLevel::Stale).repeat(200);
     under_memory_cap(64 + 64, || crowd(&requests));
 }
 
-#[tokio::test]
+#[tokio::main(flavor = "current_thread")]
 async fn idle_connections_keep_no_buffers() {
     let site = Site::new(1);
     let _running = start(&site, site.node(1).client_memory(16 << 20)).await;
     let request = query(50_000, ReadLevel::Stale);
     let mut streams = Vec::new();
-    for _ in 0..400 {
+    for _ in 0..IDLE {
         let mut stream = send(&site, &request).await;
         stream.read_exact(&mut [0]).await.unwrap();
         streams.push(stream);
@@ -147,7 +199,7 @@ async fn idle_connections_keep_no_buffers() {
     }
 }
 
-#[tokio::test]
+#[tokio::main(flavor = "current_thread")]
 async fn stalled_requests_make_room_for_other_clients() {
     let site = Site::new(1);
     let (_server, client) = start(&site, site.node(1)).await;
@@ -165,7 +217,7 @@ async fn stalled_requests_make_room_for_other_clients() {
     assert_eq!(client.query(&500_000).await.unwrap().len(), 500_000);
 }
 
-#[tokio::test]
+#[tokio::main(flavor = "current_thread")]
 async fn a_client_that_reads_no_answers_leaves_room_for_those_of_others() {
     let site = Site::new(1);
     let (server, _) = start(&site, site.node(1)).await;
