@@ -15,7 +15,7 @@ use synod_testkit::wait::until_true;
 use self::http::{Http, LINES, put_children};
 use crate::client::{Client, exists};
 use crate::process::Ensemble;
-use crate::support::{PATIENCE, ask, metric, own_and_watch, put, until};
+use crate::support::{PATIENCE, ask, metric, open_files, own_and_watch, put, until};
 
 const PROMETHEUS: &str = "metricsProvider.httpHost=127.0.0.1\nmetricsProvider.className=\
     org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider\n";
@@ -166,6 +166,7 @@ fn children_come_in_pages_and_data_is_cut() {
 
 #[test]
 fn idle_connections_and_bad_requests_do_not_fail_a_probe() {
+    open_files::reserve(64);
     let one = Ensemble::start(1, LINES);
     let http = Http::admin(&one, 0);
     let mut idle = Vec::from_iter((0..64).map(|_| TcpStream::connect(http.address).unwrap()));

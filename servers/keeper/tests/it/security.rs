@@ -20,7 +20,8 @@ use self::certificates::{pkcs12, tunnel};
 use crate::client::{self, Client, reconfig};
 use crate::process::Ensemble;
 use crate::support::{
-    self, PATIENCE, ask, call, call_when_joiners_run, data, free_port, metric, put, runtime, until,
+    self, PATIENCE, ask, call, call_when_joiners_run, data, free_port, metric, open_files, put,
+    runtime, until,
 };
 
 /// A standalone server with a port for TLS only.
@@ -164,8 +165,11 @@ fn a_connection_counts_from_before_its_handshake() {
 
 #[test]
 fn stalled_handshakes_block_no_other() {
+    // Both ends of each connection are in this process. A limit of 256 files allows 80 of them.
+    let connections = open_files::reserve(2 * 200) / 2;
     let site = Site::start("ssl.clientAuth=none\nmaxClientCnxns=0");
-    let stalled = [(); 200].map(|()| TcpStream::connect(site.keeper.local_addr()).unwrap());
+    let connect = |_| TcpStream::connect(site.keeper.local_addr()).unwrap();
+    let stalled = Vec::from_iter((0..connections).map(connect));
     stalled
         .iter()
         .for_each(|mut it| it.write_all(&[22]).unwrap());

@@ -1,6 +1,9 @@
 //! Servers in this process, each on a runtime of its own.
 #![allow(dead_code, reason = "each test program uses a part of it")]
 
+#[path = "../../../synod/tests/shared/open_files.rs"]
+pub(crate) mod open_files;
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::ErrorKind;
@@ -96,6 +99,7 @@ pub(crate) struct Ensemble {
 impl Ensemble {
     /// Lists these participants, and starts none.
     pub(crate) fn new(participants: &[u64], settings: &str) -> Self {
+        open_files::reserve_clusters(1);
         Self {
             listed: participants.iter().map(|id| (*id, "")).collect(),
             settings: settings.into(),
