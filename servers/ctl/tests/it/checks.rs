@@ -23,7 +23,7 @@ fn proxy(server: &str, passes: impl Fn(u8) -> bool + Send + Sync + 'static) -> S
         let mut responses = server.try_clone()?;
         let mut back = client.try_clone()?;
         std::thread::spawn(move || io::copy(&mut responses, &mut back));
-        loop {
+        let mut forward = || loop {
             let mut length = [0; 4];
             client.read_exact(&mut length)?;
             let mut frame = length.to_vec();
@@ -33,7 +33,10 @@ fn proxy(server: &str, passes: impl Fn(u8) -> bool + Send + Sync + 'static) -> S
                 return client.shutdown(Shutdown::Both);
             }
             server.write_all(&frame)?;
-        }
+        };
+        let ended = forward();
+        // Ends the other thread, which would otherwise keep both sockets open.
+        server.shutdown(Shutdown::Both).and(ended)
     });
     std::thread::spawn(move || {
         for client in listener.incoming().flatten() {

@@ -12,6 +12,8 @@ use synod_testkit::wait::retry;
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 
+use crate::open_files::reserve_clusters;
+
 /// A sum that applies no command while a test holds its gate.
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct Sum {
@@ -52,6 +54,7 @@ pub(crate) struct Cluster {
 impl Cluster {
     /// Makes the addresses of four nodes, and starts the first three.
     pub(crate) fn found() -> (Self, [Server<Sum>; 3]) {
+        reserve_clusters(1);
         let node = |_| Node {
             peer_address: free_address(),
             client_address: free_address(),
