@@ -12,6 +12,7 @@ use synod_core::NodeId;
 use synod_testkit::process::Outcome;
 use synod_testkit::wait::until_true;
 
+use crate::open_files;
 use crate::operator::{self, Operator};
 use crate::trial::Settings;
 
@@ -27,6 +28,10 @@ pub(crate) fn idle_clients(settings: Settings) -> Result<Completion, Failed> {
     let may_limit = Command::new("prlimit").args([FILES, "true"]).status();
     if !may_limit.is_ok_and(|status| status.success()) {
         return Ok(Completion::ignored_with("no prlimit"));
+    }
+    // Each of the three nodes gets its connections from this process.
+    if let Err(why) = open_files::require(3 * IDLE) {
+        return Ok(Completion::ignored_with(why));
     }
     operator::run("idle_clients", async |dir| {
         let mut operator = Operator::new(settings, dir, 3);

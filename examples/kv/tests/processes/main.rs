@@ -29,6 +29,8 @@ mod machine;
 mod measure;
 mod names;
 mod network;
+#[path = "../../../../servers/synod/tests/shared/open_files.rs"]
+mod open_files;
 mod operator;
 mod plan;
 mod planted_bugs;
