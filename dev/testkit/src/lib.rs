@@ -17,6 +17,8 @@ pub mod interrupt;
 pub mod invariant;
 #[cfg(feature = "programs")]
 pub mod net;
+#[cfg(feature = "programs")]
+pub mod open_files;
 pub mod process;
 pub mod recording;
 pub mod records;

@@ -9,10 +9,10 @@ use std::process::Command;
 
 use libtest_mimic::{Completion, Failed};
 use synod_core::NodeId;
+use synod_testkit::open_files;
 use synod_testkit::process::Outcome;
 use synod_testkit::wait::until_true;
 
-use crate::open_files;
 use crate::operator::{self, Operator};
 use crate::trial::Settings;
 

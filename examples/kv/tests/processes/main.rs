@@ -29,8 +29,6 @@ mod machine;
 mod measure;
 mod names;
 mod network;
-#[path = "../../../../servers/synod/tests/shared/open_files.rs"]
-mod open_files;
 mod operator;
 mod plan;
 mod planted_bugs;

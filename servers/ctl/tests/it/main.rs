@@ -4,7 +4,5 @@
 
 mod checks;
 mod names;
-#[path = "../../../synod/tests/shared/open_files.rs"]
-mod open_files;
 mod own_storage;
 mod support;

@@ -7,12 +7,11 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use synod::{Replicated, Server};
 use synod_testkit::net::free_address;
+use synod_testkit::open_files::reserve_clusters;
 use synod_testkit::process::Outcome;
 use synod_testkit::wait::retry;
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
-
-use crate::open_files::reserve_clusters;
 
 /// A sum that applies no command while a test holds its gate.
 #[derive(Default, Serialize, Deserialize)]

@@ -10,12 +10,13 @@ use std::net::{TcpListener, TcpStream};
 use serde_json::json;
 use synod_keeper::Config;
 use synod_testkit::net;
+use synod_testkit::open_files;
 use synod_testkit::wait::until_true;
 
 use self::http::{Http, LINES, put_children};
 use crate::client::{Client, exists};
 use crate::process::Ensemble;
-use crate::support::{PATIENCE, ask, metric, open_files, own_and_watch, put, until};
+use crate::support::{PATIENCE, ask, metric, own_and_watch, put, until};
 
 const PROMETHEUS: &str = "metricsProvider.httpHost=127.0.0.1\nmetricsProvider.className=\
     org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider\n";

@@ -11,6 +11,7 @@ use rustls::version::{TLS12, TLS13};
 use synod::ClientBuilder;
 use synod_keeper::{Config, Keeper};
 use synod_testkit::certificates::Holder;
+use synod_testkit::open_files;
 use synod_testkit::texts::assert_fails;
 use synod_zookeeper::wire::Request;
 use tempfile::TempDir;
@@ -20,8 +21,7 @@ use self::certificates::{pkcs12, tunnel};
 use crate::client::{self, Client, reconfig};
 use crate::process::Ensemble;
 use crate::support::{
-    self, PATIENCE, ask, call, call_when_joiners_run, data, free_port, metric, open_files, put,
-    runtime, until,
+    self, PATIENCE, ask, call, call_when_joiners_run, data, free_port, metric, put, runtime, until,
 };
 
 /// A standalone server with a port for TLS only.

@@ -135,7 +135,7 @@ fn a_client_may_send_large_reads_and_then_large_writes_before_it_takes_a_reply()
 fn stalled_readers_share_the_configured_memory_and_return_it() {
     use crate::process::{Ensemble, program};
 
-    crate::support::open_files::reserve(100);
+    synod_testkit::open_files::reserve(100);
     let mut ensemble = Ensemble::prepare(
         &["participant"],
         "synod.clientMemoryInMb=32\nmaxClientCnxns=0",

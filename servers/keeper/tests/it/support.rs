@@ -1,9 +1,6 @@
 //! Servers in this process, each on a runtime of its own.
 #![allow(dead_code, reason = "each test program uses a part of it")]
 
-#[path = "../../../synod/tests/shared/open_files.rs"]
-pub(crate) mod open_files;
-
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::ErrorKind;
@@ -13,6 +10,7 @@ use std::path::PathBuf;
 use synod_keeper::{Config, Keeper};
 pub(crate) use synod_testkit::net::free_port;
 use synod_testkit::net::{exchange, is_free};
+use synod_testkit::open_files;
 use synod_testkit::wait::until_true;
 pub(crate) use synod_testkit::wait::{PATIENCE, until};
 use synod_zookeeper::wire::{CreateFlags, ErrorCode, Request, Response};

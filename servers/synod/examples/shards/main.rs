@@ -24,9 +24,6 @@ mod demo;
 mod host;
 mod layout;
 mod moves;
-#[cfg(test)]
-#[path = "../../tests/shared/open_files.rs"]
-mod open_files;
 mod replicas;
 mod serve;
 mod store;

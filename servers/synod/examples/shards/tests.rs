@@ -16,6 +16,7 @@ use synod_core::machine::Batch;
 use synod_core::replicated_log::{LogLoad, LogLoaded, LogRecord, MemoryLog, Restored};
 use synod_core::session::ClientId;
 use synod_core::{GroupId, LogIndex, NodeId, Storage};
+use synod_testkit::open_files::reserve_clusters;
 use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinHandle;
 
@@ -24,7 +25,6 @@ use crate::cluster::{Ports, settled};
 use crate::database::{Database, GroupStorage, Storages};
 use crate::demo::{check, key_of_each_shard};
 use crate::layout::{Address, Change, DIRECTORY, Layout};
-use crate::open_files::reserve_clusters;
 use crate::store::Write;
 use crate::wire::{Connection, Request};
 use crate::{Result, serve};

@@ -7,8 +7,6 @@ mod fake;
 mod in_memory;
 mod journal;
 mod lock_register;
-#[path = "../shared/open_files.rs"]
-mod open_files;
 #[allow(dead_code, reason = "`processes` uses the rest")]
 mod own_io;
 mod own_storage;

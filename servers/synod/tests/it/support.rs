@@ -6,7 +6,7 @@ use std::fmt::Display;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use futures::future::join_all;
+use futures::future::{LocalBoxFuture, join_all};
 use futures::{FutureExt as _, StreamExt as _, stream};
 use serde::{Deserialize, Serialize};
 use synod::Protocol::{FastPaxos, MultiPaxos, Raft, Zab};
@@ -22,10 +22,10 @@ use synod::{
 };
 use synod_testkit::certificates::{Holder, params};
 pub(crate) use synod_testkit::net::free_address;
+use synod_testkit::open_files::reserve_clusters;
 use synod_testkit::wait::eventually;
 use tempfile::TempDir;
 
-use crate::open_files::reserve_clusters;
 use crate::own_io::{equip, on_own_io};
 
 pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
@@ -184,9 +184,9 @@ impl Site {
 
 /// Runs a test on each protocol, and also on a second storage and a second network.
 pub(crate) async fn on_all<F: Future<Output = ()>>(test: impl Fn(Protocol) -> F) {
-    let on_logs = LOGS.into_iter().map(|it| test(it).left_future());
-    let on_own = on_own_io(async { test(Raft).await }).right_future();
-    join_clusters(on_logs.chain([on_own])).await;
+    let on_logs = LOGS.map(|it| test(it).boxed_local());
+    let on_own = on_own_io(async { test(Raft).await }).boxed_local();
+    join_boxed(Vec::from_iter(on_logs.into_iter().chain([on_own]))).await;
 }
 
 /// Runs a test on each protocol that has a machine of its own.
@@ -196,7 +196,15 @@ pub(crate) async fn on_each_log<F: Future<Output = ()>>(test: impl Fn(Protocol) 
 
 /// Runs cases that each have a cluster, at the same time as far as the limit on open files allows.
 pub(crate) async fn join_clusters(cases: impl IntoIterator<Item: Future<Output = ()>>) {
-    let cases = Vec::from_iter(cases);
+    let mut boxed = Vec::new();
+    for case in cases {
+        boxed.push(case.boxed_local());
+    }
+    join_boxed(boxed).await;
+}
+
+/// Not generic, or the compiler would copy the set of futures for each test.
+async fn join_boxed(cases: Vec<LocalBoxFuture<'_, ()>>) {
     let at_once = reserve_clusters(cases.len());
     stream::iter(cases)
         .for_each_concurrent(at_once, |it| it)

@@ -4,8 +4,6 @@
 //! the process may not open so many files.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
-#[path = "../shared/open_files.rs"]
-mod open_files;
 #[allow(dead_code, unused_imports, reason = "`it` uses the rest")]
 #[path = "../it/own_io.rs"]
 mod own_io;
@@ -25,6 +23,7 @@ use synod::core::frame::write_frame;
 use synod::core::{Encode as _, GroupId, LogIndex, StateMachine as _};
 use synod::node::stream::{BoxStream, TokioTcp};
 use synod::{Client, ReadLevel, Replicated, Server, ServerBuilder, Typed};
+use synod_testkit::open_files;
 use synod_testkit::process::under_memory_cap;
 use synod_testkit::trials::{self, Trial, needing, plain};
 use tokio::time::timeout;

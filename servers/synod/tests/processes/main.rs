@@ -20,8 +20,6 @@ mod limit_service;
 mod lock_service;
 mod messages;
 mod named;
-#[path = "../shared/open_files.rs"]
-mod open_files;
 #[allow(dead_code, unused_imports, reason = "`it` uses the rest")]
 #[path = "../it/own_io.rs"]
 mod own_io;

@@ -5,12 +5,12 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
 use synod::{Admin, ClientBuilder, Protocol, Replicated, Server, ServerBuilder};
+use synod_testkit::open_files::reserve_clusters;
 use synod_testkit::wait::eventually;
 use tempfile::TempDir;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-use crate::open_files::reserve_clusters;
 use crate::own_io::equip;
 use crate::support::{Counters, PATIENCE, free_address};
 

@@ -6,8 +6,8 @@ use futures::future::try_join_all;
 use synod::{Client, Server, StartError};
 use synod_hashring::KeyHash;
 use synod_testkit::net::reserve_ports;
+use synod_testkit::open_files::reserve_clusters;
 
-use crate::open_files::reserve_clusters;
 use crate::support::{Counters, all_ready, stop_all};
 
 const SHARDS: u16 = 4;

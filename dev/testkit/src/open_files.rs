@@ -2,13 +2,12 @@
 //!
 //! A shell may allow only 256 files, and four tests that each run clusters in this process need
 //! more. Such a test therefore reserves its files, and waits while other tests hold too many.
-#![allow(dead_code, reason = "each test program uses a part of it")]
 
 use std::cell::Cell;
 use std::sync::{Condvar, LazyLock, Mutex};
 
 /// The files of a cluster of up to five nodes in this process, with its clients.
-pub(crate) const CLUSTER: usize = 120;
+const CLUSTER: usize = 120;
 
 /// The files that no test reserves: those of runtimes, of single servers and of `free_port`, and
 /// the spare ones of the logs.
@@ -34,7 +33,7 @@ thread_local! {
 ///
 /// The first call of a thread blocks, so it must precede each time-out of the test. A later call
 /// only adds free files, because two tests that wait while they hold files could block each other.
-pub(crate) fn reserve(wanted: usize) -> usize {
+pub fn reserve(wanted: usize) -> usize {
     let wanted = wanted.min(*TOTAL);
     OWN.with(|Reservation(own)| {
         let must_wait = |reserved: &mut usize| own.get() == 0 && *reserved + wanted > *TOTAL;
@@ -48,12 +47,12 @@ pub(crate) fn reserve(wanted: usize) -> usize {
 }
 
 /// Reserves the files of up to `wanted` clusters, and returns how many may run at the same time.
-pub(crate) fn reserve_clusters(wanted: usize) -> usize {
+pub fn reserve_clusters(wanted: usize) -> usize {
     (reserve(wanted * CLUSTER) / CLUSTER).max(1)
 }
 
 /// Fails if the hard limit is too low for a test that needs this many files.
-pub(crate) fn require(files: usize) -> Result<(), String> {
+pub fn require(files: usize) -> Result<(), String> {
     let limit = files + UNRESERVED;
     let why = || format!("needs a limit of {limit} open files (`ulimit -Hn`)");
     (files <= *TOTAL).then_some(()).ok_or_else(why)
