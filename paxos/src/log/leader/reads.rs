@@ -24,6 +24,11 @@ fn confirm_round(reads: &mut ReadRounds, node: &mut Node, peers: &Peers, next: R
     if planted!(node, ReadUnconfirmed) {
         return reads.answer(node, Round(u64::MAX));
     }
+    // The quorums are those of the configuration in force. After a stop-sign is chosen, they name other voters than
+    // `peers` does, and this ballot confirms no more reads. (The hunt for `CountUnwritten` has the schedule.)
+    if peers.is_outdated(node) {
+        return;
+    }
     let own = reads.round.0;
     let round = Round(peers.reached_by_quorum(node, own, |peer| peer.round_acked.0));
     if round >= next {
