@@ -1,4 +1,5 @@
-//! The seeds of a test: how many, and from which base.
+//! The seeds of a test: how many, and from which base. The *fresh* seeds are those that are drawn
+//! from the base, unlike the *kept* ones. They change only with the base.
 //!
 //! | variable | meaning |
 //! |---|---|
