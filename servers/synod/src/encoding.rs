@@ -105,7 +105,7 @@ use std::fmt::Debug;
 use bytes::Bytes;
 use rmp_serde::encode::Error;
 use serde::Serialize;
-use serde::de::{Deserialize as _, DeserializeOwned, IgnoredAny};
+use serde::de::DeserializeOwned;
 
 use order::Trial;
 pub use order::{list, set};
@@ -340,44 +340,47 @@ fn read_strictly<T: DeserializeOwned>(bytes: &[u8], levels: usize) -> Result<T, 
 
 /// Names the field whose value begins `rest` bytes before the end.
 fn unknown_field(bytes: &[u8], rest: usize) -> String {
-    match path_to(bytes, rest).as_deref() {
-        Some([field]) => format!("unknown field `{field}`"),
-        Some(path @ [.., field]) => format!("unknown field `{field}` at `{}`", path.join(".")),
-        Some([]) => "the type ignores the value".into(),
-        None => "unknown field in the key of a map".into(),
+    let mut path = Vec::new();
+    let reader = open(bytes, MAX_STATE_DEPTH, "").ok();
+    let found = reader.and_then(|mut reader| seek(&mut reader, rest, &mut path));
+    path.reverse();
+    match (found, &path[..]) {
+        (None, _) => "unknown field in the key of a map".into(),
+        (Some(_), []) => "the type ignores the value".into(),
+        (Some(_), [field]) => format!("unknown field `{field}`"),
+        (Some(_), [.., field]) => format!("unknown field `{field}` at `{}`", path.join(".")),
     }
 }
 
-/// Returns the keys and positions that lead to the value which begins `rest` bytes before the end.
-/// Fails if that value is a part of a key.
-fn path_to(bytes: &[u8], rest: usize) -> Option<Vec<String>> {
-    let mut reader = open(bytes, MAX_STATE_DEPTH, "").ok()?;
-    let mut path = Vec::new();
-    while reader.rest.len() > rest {
-        let is_map = match reader.raw_head().ok()? {
-            Head::Map(_) => true,
-            Head::Seq(_) => false,
-            Head::Some | Head::Leaf(_) => continue,
-        };
-        for position in 0_usize.. {
-            let key = reader.rest;
-            if is_map {
-                IgnoredAny::deserialize(&mut reader).ok()?;
-            }
-            let value = reader.rest;
-            IgnoredAny::deserialize(&mut reader).ok()?;
-            if reader.rest.len() < rest {
-                let mut step = position.to_string();
-                if is_map {
-                    step = describe(&[&[FORMAT], &key[..key.len() - value.len()]].concat());
-                }
-                path.push(step.trim_matches('"').into());
-                reader.rest = value;
-                break;
-            }
+/// Returns whether the next value contains the one that begins `rest` bytes before the end. If so,
+/// `path` gets the keys and positions that lead there, the last first. Fails within a key.
+fn seek(reader: &mut Reader<'_>, rest: usize, path: &mut Vec<String>) -> Option<bool> {
+    if reader.rest.len() == rest {
+        return Some(true);
+    }
+    let (len, is_map) = match reader.raw_head().ok()? {
+        Head::Leaf(_) => return Some(false),
+        Head::Some => return seek(reader, rest, path),
+        Head::Seq(len) => (len, false),
+        Head::Map(len) => (len, true),
+    };
+    for position in 0..len {
+        let start = reader.rest;
+        if is_map && seek(reader, rest, path)? {
+            return None;
+        }
+        let key = &start[..start.len() - reader.rest.len()];
+        if seek(reader, rest, path)? {
+            path.push(match key {
+                [] => position.to_string(),
+                _ => describe(&[&[FORMAT], key].concat())
+                    .trim_matches('"')
+                    .into(),
+            });
+            return Some(true);
         }
     }
-    (reader.rest.len() == rest).then_some(path)
+    Some(false)
 }
 
 /// Appends the next value to `text`. Fails if the value is incomplete or the text is full.

@@ -1,7 +1,7 @@
 //! The values without parts.
 
 use rmp_serde::decode::Error;
-use serde::de::value::SeqDeserializer;
+use serde::de::value::{SeqAccessDeserializer, SeqDeserializer};
 use serde::de::{Deserializer, IntoDeserializer, Visitor};
 
 /// A value without parts. A number keeps the width of its encoding, because a visitor may accept
@@ -25,6 +25,14 @@ pub(super) enum Leaf<'de> {
     Extension(i8, &'de [u8]),
 }
 
+impl<'de> Leaf<'de> {
+    /// Returns a string. Invalid UTF-8 becomes bytes, as in `rmp_serde` and so in earlier releases.
+    #[inline]
+    pub(super) fn text(bytes: &'de [u8]) -> Self {
+        str::from_utf8(bytes).map_or(Self::Bytes(bytes), Self::Str)
+    }
+}
+
 impl<'de> Deserializer<'de> for Leaf<'de> {
     type Error = Error;
 
@@ -46,8 +54,8 @@ impl<'de> Deserializer<'de> for Leaf<'de> {
             Self::Str(it) => visitor.visit_borrowed_str(it),
             Self::Bytes(it) => visitor.visit_borrowed_bytes(it),
             Self::Extension(kind, data) => {
-                let parts = [Self::I8(kind), Self::Bytes(data)].into_iter();
-                visitor.visit_newtype_struct(SeqDeserializer::new(parts))
+                let parts = SeqDeserializer::new([Self::I8(kind), Self::Bytes(data)].into_iter());
+                visitor.visit_newtype_struct(SeqAccessDeserializer::new(parts))
             }
         }
     }

@@ -70,7 +70,7 @@ impl<'de> Reader<'de> {
         let [marker] = self.array()?;
         Ok(Head::Leaf(match marker {
             0x00..=0x7f => Leaf::U8(marker),
-            0xa0..=0xbf => Leaf::Str(str::from_utf8(self.take(usize::from(marker - 0xa0))?)?),
+            0xa0..=0xbf => Leaf::text(self.take(usize::from(marker - 0xa0))?),
             0x92 if start.starts_with(SOME) => {
                 return self.take(SOME.len() - 1).and(Ok(Head::Some));
             }
@@ -78,7 +78,7 @@ impl<'de> Reader<'de> {
             0x90..=0x9f => return Ok(Head::Seq(usize::from(marker - 0x90))),
             0xdc..=0xdd => return self.length(2 << (marker - 0xdc)).map(Head::Seq),
             0xde..=0xdf => return self.length(2 << (marker - 0xde)).map(Head::Map),
-            0xd9..=0xdb => Leaf::Str(str::from_utf8(self.counted(1 << (marker - 0xd9))?)?),
+            0xd9..=0xdb => Leaf::text(self.counted(1 << (marker - 0xd9))?),
             0xc4..=0xc6 => Leaf::Bytes(self.counted(1 << (marker - 0xc4))?),
             0xc7..=0xc9 | 0xd4..=0xd8 => self.extension(marker)?,
             NIL => Leaf::Nil,
@@ -158,7 +158,7 @@ impl<'de> Reader<'de> {
     /// Returns whether the next variant has content, and then reads the header of its map.
     #[inline]
     fn has_content(&mut self) -> Result<bool> {
-        let [0x80..=0x9f | 0xdc..=0xdf, ..] = self.rest else {
+        let ([] | [0x80..=0x9f | 0xdc..=0xdf, ..]) = self.rest else {
             return Ok(false);
         };
         match self.head()? {
@@ -202,7 +202,7 @@ impl Items<'_, '_> {
     fn end<T>(self, value: Result<T>) -> Result<T> {
         self.reader.levels += 1;
         self.reader.size = self.size;
-        if self.left > 0 && matches!(value, Ok(_)) {
+        if self.left > 0 && value.is_ok() {
             return Err(Error::invalid_length(self.len, &"fewer items"));
         }
         value

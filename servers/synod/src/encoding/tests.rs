@@ -114,6 +114,23 @@ fn bytes_after_a_value_are_refused() {
 }
 
 #[test]
+fn a_string_with_invalid_utf8_is_read_as_bytes() {
+    types! { enum Open { Known, #[serde(other)] Other } }
+    let long = b"\x01\xda\0\x01\xff";
+    assert_eq!(decode(long), Ok(c"\xff".to_owned()));
+    assert!(decode::<String>(long).is_err());
+    assert_eq!(decode(b"\x01\xa1\xff"), Ok(Open::Other));
+}
+
+#[test]
+fn an_unknown_field_is_named_with_its_path() {
+    let pair = (Some(Unit), BTreeMap::from([("x", 1), ("y", 2)]));
+    let bytes = encode(&Field { x: pair }).unwrap();
+    let error = decode::<Field<(Option<Unit>, Field<u8>)>>(&bytes).unwrap_err();
+    assert!(error.to_string().ends_with("unknown field `y` at `x.1.y`"));
+}
+
+#[test]
 fn attributes_that_lose_data_fail_or_change_the_digest() {
     const fn five() -> u8 {
         5
