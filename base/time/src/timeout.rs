@@ -1,8 +1,9 @@
 //! The time limit of a future.
 
+use alloc::boxed::Box;
 use core::future::poll_fn;
-use core::pin::pin;
-use core::task::Poll;
+use core::pin::{Pin, pin};
+use core::task::{Context, Poll};
 use core::time::Duration;
 
 use crate::{Clock, Instant};
@@ -33,7 +34,7 @@ pub async fn timeout<F: Future>(
     limit: Duration,
     work: F,
 ) -> Result<F::Output, TimedOut> {
-    let output = timeout_at(clock, clock.now() + limit, work).await;
+    let output = race(clock, clock.now() + limit, pin!(work)).await;
     output.ok_or(TimedOut(limit))
 }
 
@@ -44,22 +45,38 @@ pub async fn timeout_at<F: Future>(
     deadline: Instant,
     work: F,
 ) -> Option<F::Output> {
-    let mut work = pin!(work);
+    race(clock, deadline, pin!(work)).await
+}
+
+/// Borrows the work, or the future of a time-out would have room for several copies of it.
+fn race<F: Future>(
+    clock: &(impl Clock + ?Sized),
+    deadline: Instant,
+    mut work: Pin<&mut F>,
+) -> impl Future<Output = Option<F::Output>> {
     // Work that is ready at once needs no timer.
     let mut timer = None;
-    poll_fn(|context| {
-        if let Poll::Ready(output) = work.as_mut().poll(context) {
-            return Poll::Ready(Some(output));
-        }
-        // The timer alone is not enough: in tokio it stays pending whenever busy work has used up
-        // the budget of the task (`the_limit_ends_work_that_is_always_busy`).
-        if clock.now() >= deadline {
-            return Poll::Ready(None);
-        }
-        let timer = timer.get_or_insert_with(|| clock.sleep_until(deadline));
-        timer.as_mut().poll(context).map(|()| None)
+    poll_fn(move |context| match work.as_mut().poll(context) {
+        Poll::Ready(output) => Poll::Ready(Some(output)),
+        Poll::Pending if has_passed(clock, deadline, &mut timer, context) => Poll::Ready(None),
+        Poll::Pending => Poll::Pending,
     })
-    .await
+}
+
+/// Returns whether `deadline` has passed, and otherwise wakes the task at that time.
+fn has_passed<'a>(
+    clock: &'a (impl Clock + ?Sized),
+    deadline: Instant,
+    timer: &mut Option<Pin<Box<dyn Future<Output = ()> + Send + 'a>>>,
+    context: &mut Context<'_>,
+) -> bool {
+    // The timer alone is not enough: in tokio it stays pending whenever busy work has used up the
+    // budget of the task (`the_limit_ends_work_that_is_always_busy`).
+    if clock.now() >= deadline {
+        return true;
+    }
+    let timer = timer.get_or_insert_with(|| clock.sleep_until(deadline));
+    timer.as_mut().poll(context).is_ready()
 }
 
 /// The error of a [`timeout`], with its limit.
