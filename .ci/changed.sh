@@ -15,6 +15,7 @@ run_changed() {
     selected=$(python3 .ci/changed.py "${files[@]}")
     say "${#files[@]} files differ from $(git rev-parse --short "$base"), and can affect: $selected"
 
+    # shellcheck disable=SC2154 # `.ci/run` has the lists
     all_stages="${waiting[*]} ${computing[*]} ${nightly[*]}"
     waiting=(changed_tests)
     computing=('fmt clippy')
@@ -52,6 +53,7 @@ stage_changed_tests() {
     stage_build
     # Cargo announces each program, also if it is left out.
     checked cargo test --workspace --no-fail-fast -- --include-ignored
+    CARGO_PKG_NAME=synod-hashring "$work/if-selected" python3 hashring/tests/placements.py
 }
 
 # without WORDS OTHERS: prints the words that are not among the others.

@@ -188,12 +188,13 @@ def features(tree: Path) -> set[str]:
 
 
 def unpack(commit: str, tree: Path) -> None:
-    """Unpacks a commit with today's profile and foreign crates, so that it can share their builds."""
+    """Unpacks a commit with today's settings and foreign crates, so that it shares their builds and seeds."""
     shutil.rmtree(tree, ignore_errors=True)
     tree.mkdir(parents=True)
     archive = subprocess.check_output(["git", "archive", commit], cwd=ROOT)
     subprocess.run(["tar", "-x"], cwd=tree, input=archive, check=True)
     shutil.copy(ROOT / "Cargo.lock", tree)
+    shutil.copytree(ROOT / ".cargo", tree / ".cargo", dirs_exist_ok=True)
 
     root = read(tree)
     root["profile"] = {"dev": read(ROOT)["profile"]["dev"]}

@@ -5,7 +5,7 @@ A test is unchanged if today's tree has its file, and all support code of that f
 - the modules around it, and those that it names, also in `synod-testkit`;
 - the files that it names, and the data in the directory `tests` of its package;
 - the programs of its package, and the library if that is not published;
-- the entries of the manifest that select tests and their features.
+- the entries of the manifests that select tests and features.
 
 Comments do not count, and neither does a further module or a further test in a `trials!` list. Names are compared as
 words, so a test that only seems to use a changed module runs, too.
@@ -15,16 +15,10 @@ import re
 import tomllib
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any
 
 import sources
 
 NOTHING_DIFFERS = "today's tree has every test of the release unchanged"
-
-TESTKIT = Path("dev/testkit/src/lib.rs")
-
-# The tables of a manifest by which a test could get lost.
-TABLES = ("dev-dependencies", "features", "test")
 
 COMMENT = re.compile(r"^ *(//.*)?\n", re.MULTILINE)
 
@@ -59,20 +53,24 @@ class Program:
 def compare(release: Path, today: Path, package: Path, root: Path, own_code: list[Path]) -> Program:
     """Compares the test program that begins at `root`. `own_code` has the first file of each program that it may start."""
     tests = modules(root, "crate")
-    everything = tests + modules(release / TESTKIT, "synod_testkit")
+    testkit = release / "dev/testkit"
+    everything = tests + modules(testkit / "src/lib.rs", "synod_testkit")
     link(everything)
 
-    shared = [module.file for file in own_code for module in modules(file, "crate")] + data(package)
-    manifest = package / "Cargo.toml"
-    if any(differs(file, release, today) for file in shared) or has_lost_entries(manifest, release, today):
+    started = [module.file for file in own_code for module in modules(file, "crate")]
+    if (
+        any(code_differs(file, release, today) for file in started)
+        or any(differs(file, release, today) for file in data(package))
+        or any(settings_differ(directory / "Cargo.toml", root, release, today) for directory in (package, testkit))
+    ):
         return Program(tests, changed=tests)
 
-    def inputs(module: Module) -> set[Path]:
-        directory = package if module in tests else release / TESTKIT.parents[1]
+    def is_edited(module: Module) -> bool:
         declared = {child.file for child in everything if child.parent is module}
-        return {module.file} | (sources.named_paths(module.file, directory, release) - declared)
+        named = sources.named_paths(module.file, package if module in tests else testkit, release) - declared
+        return code_differs(module.file, release, today) or any(differs(path, release, today) for path in named)
 
-    changed = {module for module in everything if any(differs(path, release, today) for path in inputs(module))}
+    changed = set(filter(is_edited, everything))
     while more := {module for module in everything if changed.intersection(module.uses)} - changed:
         changed |= more
     return Program(tests, changed=[module for module in tests if module in changed])
@@ -140,11 +138,12 @@ def differs(path: Path, release: Path, today: Path) -> bool:
     if path.is_dir():
         return any(differs(inner, release, today) for inner in path.iterdir())
     ours = today / path.relative_to(release)
-    if not ours.is_file():
-        return True
-    if path.suffix != ".rs":
-        return path.read_bytes() != ours.read_bytes()
-    return code(path) != without_additions(code(ours), code(path))
+    return not ours.is_file() or path.read_bytes() != ours.read_bytes()
+
+
+def code_differs(file: Path, release: Path, today: Path) -> bool:
+    ours = today / file.relative_to(release)
+    return not ours.is_file() or code(file) != without_additions(code(ours), code(file))
 
 
 def without_additions(ours: str, theirs: str) -> str:
@@ -158,20 +157,24 @@ def without_additions(ours: str, theirs: str) -> str:
     return TRIALS.sub(shortened, sources.MODULE.sub(lambda found: found[0] if found[2] in declared else "", ours))
 
 
-def has_lost_entries(manifest: Path, release: Path, today: Path) -> bool:
+def settings_differ(manifest: Path, root: Path, release: Path, today: Path) -> bool:
+    """Returns whether today's manifest may turn off the program at `root`, or give it other features."""
     ours = today / manifest.relative_to(release)
-    if not ours.is_file():
-        return True
-    before, now = (tomllib.loads(file.read_text()) for file in (manifest, ours))
-    return not all(contains(now.get(table), before[table]) for table in TABLES if table in before)
+    return not ours.is_file() or not settings(manifest, root).items() <= settings(ours, root).items()
 
 
-def contains(now: Any, before: Any) -> bool:
-    if isinstance(before, dict) and isinstance(now, dict):
-        return all(contains(now.get(key), value) for key, value in before.items())
-    if isinstance(before, list) and isinstance(now, list):
-        return all(item in now for item in before)
-    return bool(now == before)
+def settings(manifest: Path, root: Path) -> dict[str, object]:
+    tables = tomllib.loads(manifest.read_text())
+    package = tables["package"]
+    program = root.parent.name if root.name == "main.rs" else root.stem
+    # Today's library replaces a published one, with its dependencies.
+    kinds = ["dev-dependencies", "dependencies"] if package.get("publish") is False else ["dev-dependencies"]
+    return {
+        "features": tables.get("features"),
+        "autotests": package.get("autotests"),
+        "test": [table for table in tables.get("test", []) if table["name"] == program],
+        **{f"{kind}.{name}": entry for kind in kinds for name, entry in tables.get(kind, {}).items()},
+    }
 
 
 def code(file: Path) -> str:
