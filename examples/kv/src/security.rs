@@ -3,11 +3,9 @@
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
-use synod_core::ClusterId;
-use synod_node::stream::ANY_NODE;
+use synod_core::{ClusterId, NodeId};
 use synod_node::tls::{NodeNames, Tls, TlsMaterial};
 
-use crate::args::Node;
 use crate::output::log_line;
 use crate::signals::{self, Receiver};
 
@@ -77,7 +75,12 @@ impl TlsArgs {
     }
 
     /// Loads the certificates; `None` without TLS options. SIGHUP reloads the files.
-    pub(crate) fn open(&self, node: &Node, cluster: ClusterId) -> Result<Option<Tls>, String> {
+    pub(crate) fn open(
+        &self,
+        node: String,
+        id: NodeId,
+        cluster: ClusterId,
+    ) -> Result<Option<Tls>, String> {
         let Some(material) = self.read()? else {
             return Ok(None);
         };
@@ -85,11 +88,6 @@ impl TlsArgs {
         let names = names
             .map_err(|error| error.to_string())?
             .unwrap_or_default();
-        // A named node has no id yet, and so takes the certificate that all nodes share.
-        let id = match node {
-            Node::Numbered(id, _) => *id,
-            Node::Named(..) => ANY_NODE,
-        };
         let tls = Tls::with_names(id, cluster, names, material);
         let tls = tls.map_err(|error| error.to_string())?;
         tls.check().map_err(|error| error.to_string())?;
@@ -97,12 +95,7 @@ impl TlsArgs {
         let hangups = signals::hangups();
         let hangups = hangups.map_err(|error| format!("cannot wait for SIGHUP: {error}"))?;
         log_line(&format!("node {node}: uses the {}", tls.certificate()));
-        tokio::spawn(maintain(
-            node.to_string(),
-            self.clone(),
-            tls.clone(),
-            hangups,
-        ));
+        tokio::spawn(maintain(node, self.clone(), tls.clone(), hangups));
         Ok(Some(tls))
     }
 

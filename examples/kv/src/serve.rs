@@ -81,12 +81,8 @@ fn configure(args: &ServeArgs) -> Result<ServerBuilder, String> {
         server = server.transport(move |transport| transport.max_connection_age(age));
     }
     #[cfg(feature = "full")]
-    if let Some(tls) = args.tls.open(&args.node, cluster)? {
-        server = if args.tls_clients {
-            server.security(tls.clone(), tls)
-        } else {
-            server.security(tls, synod_node::stream::InsecurePlaintext)
-        };
+    {
+        server = secure(server, args, cluster)?;
     }
     if let Some(rights) = &args.rights {
         server = server.rights(rights);
@@ -94,6 +90,27 @@ fn configure(args: &ServeArgs) -> Result<ServerBuilder, String> {
     #[cfg(feature = "planted")]
     let server = crate::planted::plant(server, args.protocol)?;
     Ok(args.tuning.apply(server))
+}
+
+/// Adds TLS, if the options ask for it.
+#[cfg(feature = "full")]
+fn secure(
+    server: ServerBuilder,
+    args: &ServeArgs,
+    cluster: ClusterId,
+) -> Result<ServerBuilder, String> {
+    use synod_node::stream::{ANY_NODE, InsecurePlaintext};
+
+    // A named node has no id yet, and so takes the certificate that all nodes share.
+    let id = match args.node {
+        Node::Numbered(id, _) => id,
+        Node::Named(..) => ANY_NODE,
+    };
+    Ok(match args.tls.open(args.node.to_string(), id, cluster)? {
+        Some(tls) if args.tls_clients => server.security(tls.clone(), tls),
+        Some(tls) => server.security(tls, InsecurePlaintext),
+        None => server,
+    })
 }
 
 /// Returns an error with the options of this program in its advice.
