@@ -313,11 +313,7 @@ fn open<'a>(bytes: &'a [u8], levels: usize, name: &str) -> Result<Reader<'a>, En
         let why = format!("the format is {:?}, not {FORMAT}", bytes.first());
         return Err(undecodable(name, &why));
     };
-    Ok(Reader {
-        rest,
-        levels,
-        ..Reader::default()
-    })
+    Ok(Reader::new(rest, levels))
 }
 
 fn read<T: DeserializeOwned>(reader: &mut Reader<'_>) -> Result<T, EncodingError> {
@@ -341,11 +337,11 @@ fn read_strictly<T: DeserializeOwned>(bytes: &[u8], levels: usize) -> Result<T, 
 /// Names the field whose value begins `rest` bytes before the end.
 fn unknown_field(bytes: &[u8], rest: usize) -> String {
     let mut path = Vec::new();
-    let reader = open(bytes, MAX_STATE_DEPTH, "").ok();
-    let found = reader.and_then(|mut reader| seek(&mut reader, rest, &mut path));
+    let mut reader = Reader::new(&bytes[1..], 0);
+    let found = seek(&mut reader, rest, MAX_STATE_DEPTH, &mut path);
     path.reverse();
     match (found, &path[..]) {
-        (None, _) => "unknown field in the key of a map".into(),
+        (None, _) => "unknown field in the key of a map, or beside a malformed value".into(),
         (Some(_), []) => "the type ignores the value".into(),
         (Some(_), [field]) => format!("unknown field `{field}`"),
         (Some(_), [.., field]) => format!("unknown field `{field}` at `{}`", path.join(".")),
@@ -353,24 +349,31 @@ fn unknown_field(bytes: &[u8], rest: usize) -> String {
 }
 
 /// Returns whether the next value contains the one that begins `rest` bytes before the end. If so,
-/// `path` gets the keys and positions that lead there, the last first. Fails within a key.
-fn seek(reader: &mut Reader<'_>, rest: usize, path: &mut Vec<String>) -> Option<bool> {
+/// `path` gets the keys and positions that lead there, the last first. Fails within a key, and
+/// beyond `levels`, which a type that swallows errors may not have counted.
+fn seek(
+    reader: &mut Reader<'_>,
+    rest: usize,
+    levels: usize,
+    path: &mut Vec<String>,
+) -> Option<bool> {
+    let levels = levels.checked_sub(1)?;
     if reader.rest.len() == rest {
         return Some(true);
     }
     let (len, is_map) = match reader.raw_head().ok()? {
         Head::Leaf(_) => return Some(false),
-        Head::Some => return seek(reader, rest, path),
+        Head::Some => return seek(reader, rest, levels, path),
         Head::Seq(len) => (len, false),
         Head::Map(len) => (len, true),
     };
     for position in 0..len {
         let start = reader.rest;
-        if is_map && seek(reader, rest, path)? {
+        if is_map && seek(reader, rest, levels, path)? {
             return None;
         }
         let key = &start[..start.len() - reader.rest.len()];
-        if seek(reader, rest, path)? {
+        if seek(reader, rest, levels, path)? {
             path.push(match key {
                 [] => position.to_string(),
                 _ => describe(&[&[FORMAT], key].concat())

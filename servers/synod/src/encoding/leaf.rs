@@ -25,14 +25,6 @@ pub(super) enum Leaf<'de> {
     Extension(i8, &'de [u8]),
 }
 
-impl<'de> Leaf<'de> {
-    /// Returns a string. Invalid UTF-8 becomes bytes, as in `rmp_serde` and so in earlier releases.
-    #[inline]
-    pub(super) fn text(bytes: &'de [u8]) -> Self {
-        str::from_utf8(bytes).map_or(Self::Bytes(bytes), Self::Str)
-    }
-}
-
 impl<'de> Deserializer<'de> for Leaf<'de> {
     type Error = Error;
 

@@ -16,7 +16,7 @@ use serde::de::{
 };
 
 use super::leaf::Leaf;
-use super::{NIL, SOME};
+use super::{MAX_DEPTH, NIL, SOME};
 
 type Result<T> = std::result::Result<T, Error>;
 type Names = &'static [&'static str];
@@ -40,7 +40,13 @@ pub(super) struct Reader<'de> {
     /// A struct that is larger than the fields that it has read.
     pub(super) skipping: Option<&'static str>,
     /// The [`Items::size`] of the latest map.
-    pub(super) size: usize,
+    size: usize,
+    /// Whether the next value is a variant without content.
+    is_at_variant: bool,
+    /// The length of `rest` at the latest `Some` that has no bytes.
+    some_at: usize,
+    /// The number of `Some` at that position.
+    somes: usize,
 }
 
 /// The beginning of a value.
@@ -63,6 +69,15 @@ struct Items<'a, 'de> {
 }
 
 impl<'de> Reader<'de> {
+    #[inline]
+    pub(super) fn new(rest: &'de [u8], levels: usize) -> Self {
+        Self {
+            rest,
+            levels,
+            ..Self::default()
+        }
+    }
+
     /// Reads a leaf, or the header of another value.
     #[cfg_attr(not(debug_assertions), inline(always))]
     fn head(&mut self) -> Result<Head<Leaf<'de>>> {
@@ -70,7 +85,7 @@ impl<'de> Reader<'de> {
         let [marker] = self.array()?;
         Ok(Head::Leaf(match marker {
             0x00..=0x7f => Leaf::U8(marker),
-            0xa0..=0xbf => Leaf::text(self.take(usize::from(marker - 0xa0))?),
+            0xa0..=0xbf => text(self.take(usize::from(marker - 0xa0))?, self.is_at_variant)?,
             0x92 if start.starts_with(SOME) => {
                 return self.take(SOME.len() - 1).and(Ok(Head::Some));
             }
@@ -78,7 +93,8 @@ impl<'de> Reader<'de> {
             0x90..=0x9f => return Ok(Head::Seq(usize::from(marker - 0x90))),
             0xdc..=0xdd => return self.length(2 << (marker - 0xdc)).map(Head::Seq),
             0xde..=0xdf => return self.length(2 << (marker - 0xde)).map(Head::Map),
-            0xd9..=0xdb => Leaf::text(self.counted(1 << (marker - 0xd9))?),
+            0xd9 => text(self.counted(1)?, self.is_at_variant)?,
+            0xda..=0xdb => text(self.counted(1 << (marker - 0xd9))?, true)?,
             0xc4..=0xc6 => Leaf::Bytes(self.counted(1 << (marker - 0xc4))?),
             0xc7..=0xc9 | 0xd4..=0xd8 => self.extension(marker)?,
             NIL => Leaf::Nil,
@@ -167,6 +183,20 @@ impl<'de> Reader<'de> {
                 Err(Error::custom("expected a variant"))
             }
         }
+    }
+
+    /// Counts a `Some` that takes neither a byte nor a level. `struct Chain(Option<Box<Chain>>)`
+    /// would otherwise recurse forever at any value other than `None`.
+    #[inline]
+    fn count_some(&mut self) -> Result<()> {
+        if std::mem::replace(&mut self.some_at, self.rest.len()) != self.rest.len() {
+            self.somes = 0;
+        }
+        self.somes += 1;
+        if self.somes > MAX_DEPTH {
+            return Err(DepthLimitExceeded);
+        }
+        Ok(())
     }
 
     /// Enters the next level, which has `len` parts of a value with the alignment `align`.
@@ -288,6 +318,7 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
             let value = visitor.visit_some(&mut *items.reader);
             items.end(value)
         } else {
+            self.count_some()?;
             visitor.visit_some(self)
         }
     }
@@ -327,6 +358,17 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
     }
 }
 
+/// Returns a string. All releases must agree on invalid UTF-8: it is an error, unless the string
+/// `may_be_bytes`, as a long one and the name of a variant without content may.
+#[inline]
+fn text(bytes: &[u8], may_be_bytes: bool) -> Result<Leaf<'_>> {
+    match str::from_utf8(bytes) {
+        Ok(text) => Ok(Leaf::Str(text)),
+        Err(_) if may_be_bytes => Ok(Leaf::Bytes(bytes)),
+        Err(error) => Err(error.into()),
+    }
+}
+
 #[cold]
 fn incomplete() -> Error {
     Error::custom("the value is incomplete")
@@ -346,7 +388,10 @@ impl<'de> EnumAccess<'de> for &mut Reader<'de> {
 
     fn variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<(S::Value, Self::Variant)> {
         let (IgnoredAny, unit) = U32Deserializer::<Error>::new(0).variant()?;
-        Ok((seed.deserialize(self)?, unit))
+        self.is_at_variant = true;
+        let name = seed.deserialize(&mut *self);
+        self.is_at_variant = false;
+        Ok((name?, unit))
     }
 }
 

@@ -114,11 +114,12 @@ fn bytes_after_a_value_are_refused() {
 }
 
 #[test]
-fn a_string_with_invalid_utf8_is_read_as_bytes() {
+fn invalid_utf8_is_read_as_in_all_releases() {
     types! { enum Open { Known, #[serde(other)] Other } }
     let long = b"\x01\xda\0\x01\xff";
     assert_eq!(decode(long), Ok(c"\xff".to_owned()));
     assert!(decode::<String>(long).is_err());
+    assert!(decode::<CString>(b"\x01\xa1\xff").is_err());
     assert_eq!(decode(b"\x01\xa1\xff"), Ok(Open::Other));
 }
 
@@ -193,6 +194,24 @@ fn a_very_deep_value_is_an_error() {
     assert!(digest(&value.0).is_err() && encode(&value.1).is_err());
     // Dropping it would overflow the stack.
     std::mem::forget(value);
+    assert!(decode::<Options>(b"\x01\0").is_err());
+
+    /// Takes each header of a list for one item, so the decoder counts no level for it.
+    struct Lenient;
+    impl<'de> Deserialize<'de> for Lenient {
+        fn deserialize<D: serde::Deserializer<'de>>(
+            from: D,
+        ) -> std::result::Result<Self, D::Error> {
+            _ = u32::deserialize(from);
+            Ok(Self)
+        }
+    }
+    let headers = [
+        &b"\x01\x82\xa1x\xdd\0\x10\0\0"[..],
+        &vec![0x91; 1 << 20],
+        b"\xa1y\0",
+    ];
+    assert!(decode::<Field<Vec<Lenient>>>(&headers.concat()).is_err());
 }
 
 #[test]
