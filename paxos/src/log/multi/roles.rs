@@ -285,6 +285,10 @@ impl MultiPaxos {
         self.removal.follow_changes(&self.node);
         if let Role::Leader(leader) = &mut self.role {
             leader.follow_changes(&mut self.node);
+            // That counts votes, and so may choose a stop-sign. The ballot must end before the next input.
+            if self.node.epoch() != self.epoch && !self.node.replica.stopped {
+                self.enter_epoch();
+            }
         }
     }
 
