@@ -169,11 +169,19 @@ def settings(manifest: Path, root: Path) -> dict[str, object]:
     program = root.parent.name if root.name == "main.rs" else root.stem
     # Today's library replaces a published one, with its dependencies.
     kinds = ["dev-dependencies", "dependencies"] if package.get("publish") is False else ["dev-dependencies"]
+    dependencies = {
+        f"{system} {kind} {name}": entry
+        for system, parts in {"": tables, **tables.get("target", {})}.items()
+        for kind in kinds
+        for name, entry in parts.get(kind, {}).items()
+    }
     return {
         "features": tables.get("features"),
         "autotests": package.get("autotests"),
-        "test": [table for table in tables.get("test", []) if table["name"] == program],
-        **{f"{kind}.{name}": entry for kind in kinds for name, entry in tables.get(kind, {}).items()},
+        "test": [it for it in tables.get("test", []) if it["name"] == program or root.match(it.get("path", "none"))],
+        # A further foreign crate changes no test, but a further feature of ours may.
+        "ours": {key: entry for key, entry in dependencies.items() if " synod" in key},
+        **dependencies,
     }
 
 

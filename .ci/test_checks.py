@@ -128,6 +128,8 @@ class ReleasedChanges(unittest.TestCase):
             (everything, "p/Cargo.toml", '"tls"', '"tls", "old_behaviour"'),
             (everything, "p/Cargo.toml", "[dev", '[[test]]\nname = "it"\ntest = false\n[dev'),
             (everything, "p/Cargo.toml", "[dev", "autotests = false\n[dev"),
+            (everything, "p/Cargo.toml", "[dev", '[[test]]\nname = "x"\npath = "tests/it/main.rs"\ntest = false\n[dev'),
+            (everything, "p/Cargo.toml", "[dev", '[target.unix.dev-dependencies]\nsynod-p = { features = ["old"] }\n[dev'),
             (everything, "dev/testkit/Cargo.toml", "{}", '{ features = ["lenient"] }'),
             ("a c support", "p/src/lib.rs", "drawing", "sketch"),
             ("", "p/Cargo.toml", "[dev-dependencies]", '[[test]]\nname = "new"\n[dev-dependencies]\nnew = "1"'),
