@@ -199,9 +199,7 @@ fn a_very_deep_value_is_an_error() {
     /// Takes each header of a list for one item, so the decoder counts no level for it.
     struct Lenient;
     impl<'de> Deserialize<'de> for Lenient {
-        fn deserialize<D: serde::Deserializer<'de>>(
-            from: D,
-        ) -> std::result::Result<Self, D::Error> {
+        fn deserialize<D: serde::Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
             _ = u32::deserialize(from);
             Ok(Self)
         }
