@@ -41,19 +41,20 @@ checked() {
 # from the program of the newest release to today's and back.
 stage_ignored() {
     install_programs
-    SYNOD_KV_RELEASED=$(released_service "$newest")
-    export SYNOD_KV_RELEASED
+    provide_service "$newest"
     checked cargo test --workspace --tests --no-fail-fast -- --ignored
 }
 
-# Builds the `synod-kv` of a release, and prints its path.
-released_service() {
-    python3 .ci/released.py service "$1" >&2 && say "$CARGO_TARGET_DIR/released/$1/service/target/debug/synod-kv"
+# Builds the `synod-kv` of a release, for the tests that go from it to today's libraries and back.
+provide_service() {
+    python3 .ci/released.py service "$1"
+    export SYNOD_KV_RELEASED=$CARGO_TARGET_DIR/released/$1/service/target/debug/synod-kv
 }
 
 # The integration tests of the newest release pass on today's libraries. Those that today's tree has unchanged have run already.
 stage_released_tests() {
     install_programs
+    provide_service "$newest"
     checked python3 .ci/released.py changes "$newest"
 }
 
@@ -279,6 +280,7 @@ stage_tla() {
 # Each integration test of the newest release, in case `released_tests` has overlooked a change.
 stage_all_released_tests() {
     install_programs
+    provide_service "$newest"
     checked python3 .ci/released.py tests "$newest"
 }
 
@@ -301,8 +303,7 @@ stage_released_examples() {
 
 # A cluster goes from the program of the oldest release that has a way back to today's, and back.
 stage_oldest_roll_back() {
-    SYNOD_KV_RELEASED=$(released_service 4cfb0ae)
-    export SYNOD_KV_RELEASED
+    provide_service 4cfb0ae
     checked cargo test --workspace --test processes goes_from_a_release -- --ignored
 }
 
