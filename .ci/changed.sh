@@ -3,17 +3,17 @@
 
 work=${work:?is the temporary directory of .ci/run}
 
-# run_changed [COMMIT]: without a commit, the change is all that the upstream branch lacks.
+# run_changed [COMMIT]: without a commit, the change is all that the main branch lacks.
 run_changed() {
     local base files all_stages
-    base=${1:-$(git merge-base HEAD '@{upstream}' 2>/dev/null || echo HEAD)}
+    base=${1:-$(git merge-base HEAD origin/HEAD 2>/dev/null || git merge-base HEAD main 2>/dev/null || echo HEAD)}
     if [ $# -gt 1 ] || ! git rev-parse --verify --quiet "$base^{commit}" >/dev/null; then
-        say "'changed' takes one commit, and '$*' is not one" >&2
+        say "'changed' takes one commit that this clone has, and not '$*'" >&2
         exit 2
     fi
     mapfile -d '' files < <(git diff -z --name-only --no-renames "$base" -- && git ls-files -z --others --exclude-standard)
     selected=$(python3 .ci/changed.py "${files[@]}")
-    say "${#files[@]} files differ from $(git rev-parse --short "$base"), and can affect: $selected"
+    say "files changed since $(git rev-parse --short "$base"): ${#files[@]}; packages that they can affect: $selected"
 
     # shellcheck disable=SC2154 # `.ci/run` has the lists
     all_stages="${waiting[*]} ${computing[*]} ${nightly[*]}"
@@ -49,10 +49,14 @@ stage_changed_tests() {
         provide_service "${newest:?}"
     fi
     unset CARGO_INCREMENTAL CARGO_PROFILE_DEV_DEBUG CARGO_PROFILE_TEST_CODEGEN_UNITS
-    stage_build
-    # Cargo announces each program, also if it is left out.
-    checked cargo test --workspace --no-fail-fast -- --include-ignored
+    stage_build 2>&1 | without_idle_programs
+    checked cargo test --workspace --no-fail-fast -- --include-ignored | without_idle_programs
     CARGO_PKG_NAME=synod-hashring "$work/if-selected" python3 hashring/tests/placements.py
+}
+
+# Cargo announces each test program, also if it is left out. Prints only those that have output.
+without_idle_programs() {
+    awk '/^ +(Executable|Running|Doc-tests) / { program = $0; next } program { print program; program = "" } { print; fflush() }'
 }
 
 # without WORDS OTHERS: prints the words that are not among the others.

@@ -57,10 +57,15 @@ def main(arguments: list[str]) -> int:
         sys.exit(__doc__)
     name, commit = arguments
 
+    if subprocess.run(["git", "cat-file", "-e", commit], cwd=ROOT, check=False).returncode:
+        sys.exit(f"this clone lacks the commit {commit}; if it is shallow, run `git fetch --unshallow`")
+
     tree = TARGET / "released" / commit / name
     unpack(commit, tree)
     has_passed = checks[name](tree)
     print(f"the {name} of {commit}: {'ok' if has_passed else 'FAILED'}")
+    if not has_passed:
+        print(f"its files are in {tree}; CONTRIBUTING.md says under 'Released interfaces' when a failure is no broken promise")
     return 0 if has_passed else 1
 
 
