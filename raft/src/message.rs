@@ -15,7 +15,7 @@ pub use synod_core::replication::{ForwardOutcome, ForwardRefusal, Round};
 use crate::{Extension, Position, Term};
 
 /// A number greater than any cluster reaches, and far from an overflow.
-const LIMIT: u64 = 1 << 62;
+pub(crate) const LIMIT: u64 = 1 << 62;
 
 /// A message of Raft. Each travels with the term of its sender.
 #[derive(Debug)]
@@ -231,7 +231,7 @@ pub struct SnapshotChunk {
 
 impl Append {
     #[inline(always)]
-    fn is_plausible(&self, term: Term) -> bool {
+    pub(crate) fn is_plausible(&self, term: Term) -> bool {
         let entries = &self.entries;
         let stamp = entries.stamp();
         let indices = entries.last().0.max(entries.first().0).max(self.commit.0);

@@ -56,12 +56,6 @@ pub enum Body {
 }
 
 impl Body {
-    /// Whether this is one of the two messages of normal operation.
-    #[inline(always)]
-    pub(crate) const fn is_frequent(&self) -> bool {
-        matches!(self, Self::Append(_) | Self::Appended { .. })
-    }
-
     /// Returns the message that this body stands for.
     #[inline(always)]
     #[rustfmt::skip]

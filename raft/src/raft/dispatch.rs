@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 use synod_core::NodeId;
-use synod_core::machine::{Ticket, TicketRange};
+use synod_core::machine::{StorageId, Ticket, TicketRange};
 use synod_core::replication::{
     Decoded, Identified as _, ReplicaMessage, ReplicaNode as _, ServingNode as _, StandingNode as _,
 };
@@ -14,24 +14,37 @@ use synod_quorum::Verdict;
 use super::{Raft, Role};
 use crate::follower::Follower;
 use crate::leader::{quiescence, read_index};
-use crate::message::{Content, ForwardOutcome, ForwardRefusal};
+use crate::message::{Content, ForwardOutcome, ForwardRefusal, LIMIT};
 use crate::node::Node;
-use crate::{Extension, Message, Round, Term, election};
+use crate::{Body, Extension, Message, Round, Term, election};
 
 impl Raft {
-    #[inline(never)]
-    pub(super) fn receive_out_of_line(&mut self, from: NodeId, message: Message) {
-        self.receive(from, message);
-    }
-
-    /// Decodes a message, checks it and the storage of its sender, and handles it.
+    /// Checks a message and the storage of its sender, and handles it. The two messages of normal
+    /// operation skip the decoding, and the checks for other terms.
     #[inline(always)]
     pub(super) fn receive(&mut self, from: NodeId, message: Message) {
-        let Message {
-            generation,
-            term,
-            body,
-        } = message;
+        let (generation, term) = (message.generation, message.term);
+        let is_current = term == self.node.term && term.0 <= LIMIT;
+        match message.body {
+            Body::Append(append) if is_current && append.is_plausible(term) => {
+                if self.admits(from, generation, true)
+                    && let Some((follower, node)) = self.follow_leader(from, term)
+                {
+                    follower.on_append(node, append);
+                }
+            }
+            Body::Appended { matched, round } if is_current && matched.0.max(round.0) <= LIMIT => {
+                if self.admits(from, generation, true) {
+                    self.on_appended(from, matched, round);
+                }
+            }
+            body => self.receive_other(from, generation, term, body),
+        }
+    }
+
+    /// Decodes any message, checks it and the storage of its sender, and handles it.
+    #[inline(never)]
+    fn receive_other(&mut self, from: NodeId, generation: StorageId, term: Term, body: Body) {
         let content = match body.decode() {
             Decoded::Protocol(content) if content.is_plausible(term) => content,
             Decoded::Replica(message) => return self.on_replica_message(from, message),
@@ -44,25 +57,21 @@ impl Raft {
             Content::Extension(extension) => !matches!(**extension, Extension::Chunk { .. }),
             _ => true,
         };
+        if self.admits(from, generation, is_answered) {
+            self.on_message(from, term, content);
+        }
+    }
+
+    /// Returns whether a message counts that `from` has sent from the storage `generation`.
+    #[inline(always)]
+    fn admits(&mut self, from: NodeId, generation: StorageId, is_answered: bool) -> bool {
         let refusal =
             |node: &Node, known| is_answered.then(|| node.message(Content::WrongStorage { known }));
-        if !self.node.admits(from, generation, refusal) {
-            return;
+        let counts = self.node.admits(from, generation, refusal);
+        if counts {
+            self.reset_replaced_peer();
         }
-        self.reset_replaced_peer();
-
-        match content {
-            // The two messages of normal operation skip the checks for other terms.
-            Content::AppendEntries(append) if term == self.node.term => {
-                if let Some((follower, node)) = self.follow_leader(from, term) {
-                    follower.on_append(node, append);
-                }
-            }
-            Content::AppendAccepted { matched, round } if term == self.node.term => {
-                self.on_appended(from, matched, round);
-            }
-            content => self.on_message(from, term, content),
-        }
+        counts
     }
 
     /// Handles a message that `from` has sent in `term`. The first arm that fits decides.
@@ -296,7 +305,7 @@ impl Raft {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     fn on_appended(&mut self, from: NodeId, matched: synod_core::LogIndex, round: Round) {
         match &mut self.role {
             Role::Leader(leader) => {
@@ -444,7 +453,7 @@ impl Raft {
     }
 
     /// Forgets the progress of a peer that has another storage, or an older copy.
-    #[inline]
+    #[inline(always)]
     fn reset_replaced_peer(&mut self) {
         if let Some(peer) = self.node.identity_mut().take_replaced()
             && let Role::Leader(leader) = &mut self.role

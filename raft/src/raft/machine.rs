@@ -28,13 +28,7 @@ impl Machine for Raft {
         if self.node.replica.stopped || !self.node.replica.is_current(&envelope) {
             return self.node.replica.drop_message();
         }
-        // A match of all messages is an indirect jump. For the two of normal operation, the
-        // compiler reduces it to a comparison here.
-        if envelope.message.body.is_frequent() {
-            self.receive(envelope.from, envelope.message);
-        } else {
-            self.receive_out_of_line(envelope.from, envelope.message);
-        }
+        self.receive(envelope.from, envelope.message);
     }
 
     fn receiving(&mut self, now: Instant, peer: NodeId, link: LinkId) {

@@ -117,6 +117,7 @@ impl LeaderLog {
     }
 
     /// Returns the position of the last entry.
+    #[inline]
     #[must_use]
     pub fn last_place(&self) -> LogPosition {
         let stamp = self.terms.back().map_or(self.base.stamp, |term| term.stamp);
@@ -302,6 +303,7 @@ impl LeaderLog {
     }
 
     /// Records that every entry up to `through` is durable.
+    #[inline]
     pub fn persisted(&mut self, through: LogIndex) {
         debug_assert!(
             through <= self.last,
@@ -400,6 +402,7 @@ impl LeaderLog {
     }
 
     /// Returns the configurations among `entries`.
+    #[inline]
     pub fn configs(entries: &Entries) -> impl Iterator<Item = (LogIndex, &Entry)> {
         entries
             .iter()

@@ -153,6 +153,7 @@ impl LinkWindow {
             .max(Self::SMALL);
     }
 
+    #[inline]
     fn grow(&mut self, sample: Sample) {
         self.bytes = self.bytes.max(sample.bytes.saturating_mul(2));
     }
