@@ -360,6 +360,7 @@ impl Follower {
 
     /// Schedules the acknowledgement for the time when everything written so far is durable: one answer to all appends
     /// since the last flush.
+    #[inline]
     pub(crate) fn flush(&mut self, node: &mut Node) {
         if let Some((id, offset)) = self.chunk_ack
             && (self.is_term_durable || node.replica.outbox.is_settled())

@@ -236,23 +236,28 @@ impl Raft {
     }
 
     /// Changes the role, or checks the term, if an older copy of a storage requires it.
-    #[inline]
+    #[inline(always)]
     fn review_standing(&mut self) {
         let heartbeat = self.node.config.timing.heartbeat;
-        match (self.node.review_standing(heartbeat), &mut self.role) {
-            (None, Role::Leader(leader)) => {
-                if let Some(check) = self.node.take_check() {
-                    let index = read_index(&self.node, leader.opened);
-                    leader.reads.add_check(&self.node, check, index);
-                }
-            }
-            (None, _) => {}
-            (Some(RoleDemand::Reelect(why)), Role::Leader(leader)) => {
+        if let Some(demand) = self.node.review_standing(heartbeat) {
+            self.meet_demand(demand);
+        } else if let Role::Leader(leader) = &mut self.role
+            && let Some(check) = self.node.take_check()
+        {
+            let index = read_index(&self.node, leader.opened);
+            leader.reads.add_check(&self.node, check, index);
+        }
+    }
+
+    #[cold]
+    fn meet_demand(&mut self, demand: RoleDemand) {
+        match (demand, &mut self.role) {
+            (RoleDemand::Reelect(why), Role::Leader(leader)) => {
                 leader.lease.release(&mut self.node, &mut leader.peers);
                 self.become_follower(self.node.term, None, why);
                 self.take_over();
             }
-            (Some(RoleDemand::Withdraw(why) | RoleDemand::Reelect(why)), _) => {
+            (RoleDemand::Withdraw(why) | RoleDemand::Reelect(why), _) => {
                 self.become_follower(self.node.term, None, why);
             }
         }

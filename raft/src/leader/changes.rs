@@ -140,7 +140,17 @@ impl Leader {
     }
 
     /// Takes the next step of a change. Returns whether this node still leads.
+    #[inline]
     pub(crate) fn advance_changes(&mut self, node: &mut Node) -> bool {
+        let is_steady = !self.heartbeat_due
+            && self.changes.transfer.is_none()
+            && !node.membership().is_joint()
+            && self.slots.contains(&None);
+        is_steady || self.step_changes(node)
+    }
+
+    #[inline(never)]
+    fn step_changes(&mut self, node: &mut Node) -> bool {
         let is_committed = node.replica.pipeline.commit() >= self.last_change(node);
         if voters::is_transitional(node) {
             // Every leader does this, also for the change of an earlier one.

@@ -95,7 +95,7 @@ impl Leader {
             self.snapshots.advance(node, &mut self.peers, slot);
         }
         let peer = &mut self.peers[slot];
-        let probe = peer.may_send(messages, in_flight) && matches!(peer.mode, Mode::Probe { .. });
+        let probe = matches!(peer.mode, Mode::Probe { .. }) && peer.may_send(messages, in_flight);
         let wanted = probe
             || (reading && peer.round_sent < round)
             // An append replaces a heartbeat only if it was sent within the last half interval. Otherwise an append

@@ -18,7 +18,7 @@ use crate::replicated_log::PeerStatus;
 const GRACE: u32 = 5;
 
 /// The heartbeat intervals after which a follower repeats a report, in case that it was lost.
-const REPETITION: u32 = 20;
+const REPETITION: u128 = 20;
 
 /// The applied indexes that a node has reported to its leader, and has received from its peers.
 #[doc(hidden)]
@@ -107,7 +107,7 @@ impl AppliedReports {
     /// Samples the commit index once in each grace period.
     #[inline]
     pub(super) fn observe(&mut self, now: Instant, heartbeat: Duration, commit: LogIndex) {
-        if now.since(self.sampled_at) >= self.grace {
+        if nanos_since(now, self.sampled_at) >= self.grace.as_nanos() {
             self.grace = heartbeat.saturating_mul(GRACE);
             self.expected = core::mem::replace(&mut self.sample, commit);
             self.sampled_at = now;
@@ -129,7 +129,7 @@ impl AppliedReports {
             } else {
                 1
             };
-            sent.leader != leader || now.since(sent.at) >= heartbeat.saturating_mul(intervals)
+            sent.leader != leader || nanos_since(now, sent.at) >= heartbeat.as_nanos() * intervals
         });
         if is_due {
             self.sent = Some(Sent {
@@ -140,4 +140,10 @@ impl AppliedReports {
         }
         is_due
     }
+}
+
+/// Like [`Instant::since`], without the division that a `Duration` needs: each flush calls this.
+#[inline]
+fn nanos_since(now: Instant, earlier: Instant) -> u128 {
+    now.as_nanos().saturating_sub(earlier.as_nanos()).into()
 }
