@@ -147,6 +147,7 @@ impl Leader {
     // Proposals.
 
     /// Appends a command, or returns it with the reason for the refusal.
+    #[inline]
     pub(crate) fn propose(
         &mut self,
         node: &mut Node,
