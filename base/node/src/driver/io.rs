@@ -3,9 +3,10 @@
 
 use alloc::collections::VecDeque;
 use core::mem;
+use core::pin::Pin;
 use core::task::{Context, Poll};
 
-use futures::future::{BoxFuture, FutureExt as _};
+use futures::future::BoxFuture;
 use futures::stream::{self, BoxStream, StreamExt as _};
 use synod_core::io::{Delivery, StorageError, TransportError};
 use synod_core::machine::{Envelope, LinkId, LoadId};
@@ -17,59 +18,91 @@ type Received<M> = Result<Vec<Delivery<M>>, TransportError>;
 /// The calls of the transport. Each owns its buffer until it returns, so none needs a lock.
 pub(super) struct Messages<'a, M> {
     pub(super) transport: &'a dyn Transport<M>,
-    receiving: BoxFuture<'a, Received<M>>,
+    receiving: Box<dyn Call<Vec<Delivery<M>>, Received<M>> + 'a>,
     /// The links on which a part of a long message has arrived.
     pub(super) partial: BoxStream<'a, (NodeId, LinkId)>,
-    sending: Option<BoxFuture<'a, Vec<Envelope<M>>>>,
+    sending: Box<dyn Call<Vec<Envelope<M>>, Vec<Envelope<M>>> + 'a>,
+    is_sending: bool,
     /// The messages of this round.
     pub(super) gathered: Vec<Envelope<M>>,
 }
 
 impl<'a, M: Send> Messages<'a, M> {
     pub(super) fn new(transport: &'a dyn Transport<M>) -> Self {
+        let mut receiving = Box::new((move |into| receive(transport, into), Box::pin(None)));
+        receiving.start(Vec::new());
         Self {
             transport,
-            receiving: receive(transport, Vec::new()).boxed(),
+            receiving,
             partial: stream::repeat(()).then(|()| transport.receiving()).boxed(),
-            sending: None,
+            sending: Box::new((move |batch| send(transport, batch), Box::pin(None))),
+            is_sending: false,
             gathered: Vec::new(),
         }
     }
 
     /// Takes all that has arrived. Give the list back with [`recycle`](Self::recycle) before the next call.
     pub(super) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Received<M>> {
-        self.receiving.poll_unpin(cx)
+        self.receiving.poll(cx)
     }
 
     pub(super) fn recycle(&mut self, empty: Vec<Delivery<M>>) {
-        self.receiving = receive(self.transport, empty).boxed();
+        self.receiving.start(empty);
     }
 
     /// Returns whether the transport still works on the last batch. Meanwhile the machine keeps its
     /// outputs, within its own limits. A transport never waits for a peer, so this is short.
     pub(super) const fn is_sending(&self) -> bool {
-        self.sending.is_some()
+        self.is_sending
     }
 
     /// Passes all gathered messages to the transport.
     pub(super) fn flush(&mut self, cx: &mut Context<'_>) {
-        if !self.is_sending() && !self.gathered.is_empty() {
-            let (transport, mut batch) = (self.transport, mem::take(&mut self.gathered));
-            self.sending = Some(Box::pin(async move {
-                transport.send(&mut batch).await;
-                batch.clear();
-                batch
-            }));
+        if !self.is_sending && !self.gathered.is_empty() {
+            self.sending.start(mem::take(&mut self.gathered));
+            self.is_sending = true;
         }
-        if let Some(Poll::Ready(mut buffer)) = self.sending.as_mut().map(|it| it.poll_unpin(cx)) {
+        if self.is_sending
+            && let Poll::Ready(mut buffer) = self.sending.poll(cx)
+        {
             buffer.append(&mut self.gathered);
-            (self.sending, self.gathered) = (None, buffer);
+            (self.is_sending, self.gathered) = (false, buffer);
         }
     }
 }
 
 async fn receive<M: Send>(transport: &dyn Transport<M>, mut into: Vec<Delivery<M>>) -> Received<M> {
     transport.recv(&mut into).await.map(|()| into)
+}
+
+async fn send<M: Send>(
+    transport: &dyn Transport<M>,
+    mut batch: Vec<Envelope<M>>,
+) -> Vec<Envelope<M>> {
+    transport.send(&mut batch).await;
+    batch.clear();
+    batch
+}
+
+/// An async function with the future of its latest call, so that all calls use one allocation.
+trait Call<A, T>: Send {
+    fn start(&mut self, argument: A);
+    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<T>;
+}
+
+impl<A, C, F> Call<A, F::Output> for (C, Pin<Box<Option<F>>>)
+where
+    C: Fn(A) -> F + Send,
+    F: Future + Send,
+{
+    fn start(&mut self, argument: A) {
+        self.1.set(Some(self.0(argument)));
+    }
+
+    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<F::Output> {
+        let future = self.1.as_mut().as_pin_mut();
+        future.map_or(Poll::Pending, |future| future.poll(cx))
+    }
 }
 
 /// The origin of a load: the machine, or the app with its key.
