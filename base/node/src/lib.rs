@@ -9,7 +9,7 @@
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 // Each module imports only from those listed before it.
-// - `debug` has a macro for `Debug`.
+// - `debug` has a macro for `Debug`, and `copy` copies bytes out of a larger buffer.
 // - `sync` has locks and wake-ups, and `mailbox` the bounded queue from handles to a driver.
 // - `driver` is the event loop of any `Machine`, with the interface `App` to the layer above.
 // - `error` and `handle` are the application's access, and `apply` runs its state machine.
@@ -27,6 +27,7 @@ mod apply;
 pub mod backup;
 pub mod client;
 pub mod clock;
+mod copy;
 mod debug;
 pub mod driver;
 mod error;

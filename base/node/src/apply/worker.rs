@@ -5,7 +5,7 @@ use core::panic::AssertUnwindSafe;
 use std::panic::catch_unwind;
 
 use bytes::Bytes;
-use synod_core::machine::Ticket;
+use synod_core::machine::{Batch, Ticket};
 use synod_core::replicated_log::{Committed, EntryKind, FailStop, SnapshotMeta};
 use synod_core::session::SessionTable;
 use synod_core::{Chunks, Instant, LogIndex, Refusal, StateMachine, StateMachineError};
@@ -13,6 +13,7 @@ use synod_core::{Chunks, Instant, LogIndex, Refusal, StateMachine, StateMachineE
 use super::snapshot_channel::ChunkReceiver;
 use super::views::Views;
 use crate::NodeError;
+use crate::copy::copy;
 use crate::handle::request::{BackupResult, ReadResult};
 use crate::handle::{HELD, ReadError, ReadResponse};
 use crate::mailbox::Promise;
@@ -68,7 +69,7 @@ pub(crate) struct AppliedEntries {
     /// The ticket of the first entry, if they were proposed on this node. Only then are there
     /// responses.
     pub(crate) ticket: Option<Ticket>,
-    pub(crate) responses: Vec<Bytes>,
+    pub(crate) responses: Batch<Bytes>,
     /// The time of the sessions, if there are sessions.
     pub(crate) session_clock: Option<u64>,
 }
@@ -164,10 +165,9 @@ impl Worker {
                 evidence: format!("{first} came after {}", self.applied),
             }));
         }
-        let mut responses = Vec::with_capacity(if ticket.is_some() { count } else { 0 });
         let entries = &committed.entries.as_slice()[offset..offset + count];
         let mut index = first;
-        for entry in entries {
+        let responses = entries.iter().map(|entry| {
             // A durable state machine may have applied the entry before the last restart.
             let is_new = index > self.applied;
             let response = if is_new && entry.kind == EntryKind::Command {
@@ -177,12 +177,16 @@ impl Worker {
             } else {
                 Bytes::new()
             };
-            if ticket.is_some() {
-                responses.push(response);
-            }
             self.applied = self.applied.max(index);
             index = index.next();
-        }
+            response
+        });
+        let responses = if ticket.is_some() {
+            responses.collect()
+        } else {
+            responses.for_each(drop);
+            Batch::new()
+        };
         Done::Applied(AppliedEntries {
             first,
             through: self.applied,
@@ -267,26 +271,6 @@ impl Query {
     }
 }
 
-/// Copies a command. A short one lies beside its count of references, for which the first clone or
-/// slice of a plain copy would allocate again. It has up to 63 bytes of padding.
-fn copy(command: &[u8]) -> Bytes {
-    fn padded<const N: usize>(command: &[u8]) -> Bytes {
-        let mut array = [0; N];
-        array[..command.len()].copy_from_slice(command);
-        let mut copy = Bytes::from_owner(array);
-        copy.truncate(command.len());
-        copy
-    }
-
-    match command.len() {
-        1..=64 => padded::<64>(command),
-        65..=128 => padded::<128>(command),
-        129..=192 => padded::<192>(command),
-        193..=256 => padded::<256>(command),
-        _ => Bytes::copy_from_slice(command),
-    }
-}
-
 /// Does `job`, and turns a panic of the application into an error that ends the node.
 fn guarded(job: impl FnOnce() -> Done) -> Done {
     // The state machine is not used after a panic, so nothing sees its inconsistent state.
@@ -343,14 +327,6 @@ mod tests {
     impl AsRef<[u8]> for Message {
         fn as_ref(&self) -> &[u8] {
             &self.0
-        }
-    }
-
-    #[test]
-    fn a_copy_of_any_length_is_equal() {
-        let bytes = b"0123456".repeat(50);
-        for len in 0..bytes.len() {
-            assert_eq!(copy(&bytes[..len]), bytes[..len]);
         }
     }
 

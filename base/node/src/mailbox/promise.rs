@@ -116,6 +116,7 @@ impl<T> Answer<T> {
 impl<T> Future for Answer<T> {
     type Output = Option<T>;
 
+    #[inline]
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<T>> {
         let Some(shared) = self.0.take() else {
             return Poll::Ready(None);

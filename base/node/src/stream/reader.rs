@@ -6,6 +6,8 @@ use core::mem;
 use bytes::Bytes;
 use synod_core::{DecodeError, frame};
 
+use crate::copy::copy;
+
 /// The size of the buffer that each connection has, in bytes.
 const BUFFER: usize = 64 << 10;
 
@@ -14,8 +16,8 @@ const ZEROS: &[u8] = &[0; 4096];
 /// A reader of frames. Put bytes into [`space`](Self::space), report them with
 /// [`filled`](Self::filled), and take frames with [`next`](Self::next).
 ///
-/// Each frame is copied into memory of exactly its size. Otherwise a payload that is kept for long
-/// would keep the whole buffer of 64 KiB.
+/// Each frame is copied into memory of its own. Otherwise a payload that is kept for long would
+/// keep the whole buffer of 64 KiB.
 #[derive(Debug)]
 pub(crate) struct FrameReader {
     limit: usize,
@@ -79,7 +81,7 @@ impl FrameReader {
         let total = frame::frame_len(here, self.limit)?;
         match total {
             Some(total) if here.len() >= total => {
-                let frame = Bytes::copy_from_slice(&here[..total]);
+                let frame = copy(&here[..total]);
                 self.start += total;
                 Ok(Some(frame))
             }
