@@ -106,7 +106,7 @@ impl<'a> Account<'a> {
 
         let share = self.unfinished.take();
         let len = frame.len();
-        if share.is_none() {
+        if share.is_none() && len < framed.input_size {
             // A short request that waits would otherwise keep the buffer of a whole read.
             frame = Bytes::copy_from_slice(&frame);
         }

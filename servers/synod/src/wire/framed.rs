@@ -1,5 +1,6 @@
 //! Frames on a byte stream, with one system call for all frames that are ready.
 
+use std::cell::Cell;
 use std::future::poll_fn;
 use std::io;
 use std::pin::Pin;
@@ -33,12 +34,19 @@ pub(crate) const SMALL: usize = 16 << 10;
 /// The unsent bytes beyond which the caller adds no frame.
 const MAX_UNSENT: usize = 256 << 10;
 
+thread_local! {
+    /// The buffer into which this thread reads, so that a connection has none while it waits.
+    static SCRATCH: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
+}
+
 /// A stream with buffers for both directions.
 pub(crate) struct Framed {
     stream: BoxStream,
     max_payload: usize,
     /// The rest of the last read, in a buffer of less than twice [`SMALL`] bytes.
     input: Bytes,
+    /// The size of that buffer.
+    pub(crate) input_size: usize,
     /// The buffer of a long frame, and the number of its bytes that have arrived.
     long: Option<(Vec<u8>, usize)>,
     /// Whether the last poll for a message has ended at the stream.
@@ -56,6 +64,7 @@ impl Framed {
             stream,
             max_payload: MAX_PAYLOAD,
             input: Bytes::new(),
+            input_size: 0,
             long: None,
             awaits_input: false,
             output: BytesMut::new(),
@@ -145,14 +154,22 @@ impl Framed {
         message.map_err(malformed)
     }
 
-    /// Reads once, into the long frame if there is one.
     fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let mut scratch = SCRATCH.try_with(Cell::take).unwrap_or_default();
+        if scratch.is_empty() {
+            scratch = vec![0; SMALL];
+        }
+        let read = self.poll_read_with(cx, &mut scratch);
+        _ = SCRATCH.try_with(|it| it.set(scratch));
+        read
+    }
+
+    /// Reads once, into the long frame if there is one.
+    fn poll_read_with(&mut self, cx: &mut Context<'_>, scratch: &mut [u8]) -> Poll<io::Result<()>> {
         self.awaits_input = true;
-        // On the stack, so that a connection has no buffer while it waits.
-        let mut scratch = [0; SMALL];
         let target = match &mut self.long {
             Some((frame, filled)) => &mut frame[*filled..],
-            None => &mut scratch,
+            None => &mut *scratch,
         };
         let read = ready!(Pin::new(&mut self.stream).poll_read(cx, target))?;
         if read == 0 {
@@ -164,6 +181,7 @@ impl Framed {
             *filled += read;
         } else {
             self.input = [&self.input, &scratch[..read]].concat().into();
+            self.input_size = self.input.len();
         }
         Poll::Ready(Ok(()))
     }
