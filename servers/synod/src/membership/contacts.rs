@@ -2,6 +2,7 @@
 
 mod agreement;
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -98,9 +99,10 @@ impl Contacts {
 
     /// Returns the announcement of this node.
     pub(crate) fn announcement(&self) -> Announcement {
-        let others = self.members().into_iter();
+        let members = self.members().into_iter();
+        let others = members.filter_map(|node| self.contact(node));
         Announcement {
-            others: others.filter_map(|node| self.contact(node)).collect(),
+            others: others.map(Cow::into_owned).collect(),
             ..self.announcement.clone()
         }
     }
@@ -320,7 +322,7 @@ impl Contacts {
         let mut nodes = self.members();
         nodes.extend(self.heard.keys().chain([&self.announcement.own.node]));
         let contacts = nodes.into_iter().filter_map(|node| self.contact(node));
-        let entries = contacts.map(|contact| RosterEntry {
+        let entries = contacts.map(Cow::into_owned).map(|contact| RosterEntry {
             is_running: self.is_running(contact.node),
             node: contact.node,
             name: contact.name,
@@ -396,18 +398,18 @@ impl Contacts {
             .collect()
     }
 
-    fn contact(&self, node: NodeId) -> Option<Contact> {
+    fn contact(&self, node: NodeId) -> Option<Cow<'_, Contact>> {
         if node == self.announcement.own.node {
-            return Some(self.announcement.own.clone());
+            return Some(Cow::Borrowed(&self.announcement.own));
         }
         // A node of an earlier release has no announcement.
-        self.others.get(&node).cloned().or_else(|| {
+        self.others.get(&node).map(Cow::Borrowed).or_else(|| {
             let address = self.given.get(&node)?.clone();
-            Some(Contact {
+            Some(Cow::Owned(Contact {
                 node,
                 address,
                 ..Contact::default()
-            })
+            }))
         })
     }
 
@@ -419,7 +421,7 @@ impl Contacts {
     pub(super) fn address(&self, node: NodeId) -> Option<String> {
         let all = self.addresses(node);
         let reached = self.reached.get(&node).filter(|it| all.contains(it));
-        reached.or_else(|| all.first()).cloned()
+        reached.cloned().or_else(|| all.into_iter().next())
     }
 
     /// Returns the addresses at which a node may be, the likeliest first.
