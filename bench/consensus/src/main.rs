@@ -21,8 +21,9 @@ const KEEP_MEMORY: [(&str, &str); 2] = [
 ];
 
 const NOTE: &str = "All figures are for one entry. noraft carries no payload. omnipaxos-tuned batches by \
-    the number in flight, and would wait for a timer under any other load. With large commands, raft is \
-    faster with --rust-protobuf.";
+    the number in flight, and would wait for a timer under any other load. omnipaxos-reading also fetches the \
+    decided entries, which synod and raft always hand out. With large commands, raft is faster with \
+    --rust-protobuf.";
 
 const THREADS: &str = "All runs on one thread, but: pool has two; split has one for the nodes and one for \
     the clients; apart, which is synod's default, has one more for each state machine.";

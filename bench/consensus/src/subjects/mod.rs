@@ -33,6 +33,8 @@ pub const ROSTER: &[Entrant] = &[
     }),
     ("omnipaxos", Omni::<Box<[u8]>>::unbatched),
     ("omnipaxos, Bytes", Omni::<Bytes>::unbatched),
+    ("omnipaxos-reading", Omni::<Box<[u8]>>::reading),
+    ("omnipaxos-reading, Bytes", Omni::<Bytes>::reading),
     ("omnipaxos-tuned", Omni::<Box<[u8]>>::batched),
     ("omnipaxos-tuned, Bytes", Omni::<Bytes>::batched),
     ("noraft", NoRaft::run),

@@ -1,6 +1,7 @@
 //! The `omnipaxos` crate.
 
 use core::fmt::Debug;
+use core::hint::black_box;
 
 use omnipaxos::messages::Message;
 use omnipaxos::storage::{Entry, NoSnapshot};
@@ -32,11 +33,20 @@ type Node<P> = OmniPaxos<Command<P>, MemoryStorage<Command<P>>>;
 pub(super) struct Omni<P: Payload> {
     nodes: Vec<Node<P>>,
     outgoing: Vec<Message<Command<P>>>,
+    /// The number of entries that the application of each node has fetched, if it fetches them.
+    read: Option<Vec<usize>>,
 }
 
 impl<P: Payload> Omni<P> {
     pub(super) fn unbatched(work: &Work) -> Sample {
         run(work, Self::new(work, 1))
+    }
+
+    /// Each node also fetches its decided entries, as an application must.
+    pub(super) fn reading(work: &Work) -> Sample {
+        let mut cluster = Self::new(work, 1);
+        cluster.read = Some(vec![0; work.nodes]);
+        run(work, cluster)
     }
 
     pub(super) fn batched(work: &Work) -> Sample {
@@ -66,8 +76,11 @@ impl<P: Payload> Omni<P> {
         };
         let mut nodes = Vec::from_iter(ids.iter().map(node));
         nodes[LEADER].try_become_leader();
-        let outgoing = Vec::new();
-        Self { nodes, outgoing }
+        Self {
+            nodes,
+            outgoing: Vec::new(),
+            read: None,
+        }
     }
 }
 
@@ -94,6 +107,12 @@ impl<P: Payload> Subject for Omni<P> {
         self.nodes[at].take_outgoing_messages(&mut self.outgoing);
         for message in self.outgoing.drain(..) {
             network.send(message.get_receiver() as usize - 1, message);
+        }
+        if let Some(read) = &mut self.read
+            && read[at] < self.nodes[at].get_decided_idx()
+        {
+            let entries = black_box(self.nodes[at].read_decided_suffix(read[at]));
+            read[at] += entries.map_or(0, |entries| entries.len());
         }
     }
 
