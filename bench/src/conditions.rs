@@ -19,6 +19,9 @@ pub struct Conditions {
     pub options: Vec<String>,
     /// Whether the build was optimised.
     pub is_optimised: bool,
+    /// Whether the build had the profile `dist`, and not `release`.
+    #[serde(default)]
+    pub is_dist: bool,
 }
 
 impl Conditions {
@@ -47,6 +50,7 @@ impl Conditions {
             machine: Vec::from_iter(machine.into_iter().flatten()).join(", "),
             options,
             is_optimised: !cfg!(debug_assertions),
+            is_dist: crate::directory().ends_with("dist"),
         }
     }
 }
@@ -54,6 +58,9 @@ impl Conditions {
 impl fmt::Display for Conditions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}, commit {}, {}", self.date, self.commit, self.machine)?;
+        if self.is_dist {
+            write!(f, ", profile dist")?;
+        }
         if !self.options.is_empty() {
             write!(f, ", with {}", self.options.join(" "))?;
         }

@@ -135,14 +135,32 @@ fn compare(options: &Options) -> Result {
     Ok(())
 }
 
+/// Returns the profile of a part. Servers are built as for a deployment, and libraries as in a new
+/// project.
+fn profile(options: &Options, name: &str) -> &'static str {
+    match name {
+        _ if options.unoptimised => "dev",
+        "service" => "dist",
+        _ => "release",
+    }
+}
+
 /// Builds parts, and returns whether all of them compiled.
 fn build(options: &Options, names: &[&str]) -> Result<bool> {
+    let mut are_built = true;
+    for names in names.chunk_by(|a, b| profile(options, a) == profile(options, b)) {
+        are_built &= build_with(options, profile(options, names[0]), names)?;
+    }
+    Ok(are_built)
+}
+
+fn build_with(options: &Options, profile: &str, names: &[&str]) -> Result<bool> {
     let mut cargo = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     // With `--workspace`, the features do not depend on the parts, so no crate is built twice.
     cargo.args(["build", "--workspace", "--keep-going"]);
     cargo.arg(format!("--manifest-path={WORKSPACE}/Cargo.toml"));
     cargo.args(names.iter().map(|name| format!("--bin={name}*")));
-    cargo.args((!options.unoptimised).then_some("--release"));
+    cargo.arg(format!("--profile={profile}"));
 
     let protoc = env::var_os("PROTOC").unwrap_or_else(|| "protoc".into());
     if options.rust_protobuf || Command::new(protoc).arg("--version").output().is_err() {
@@ -161,15 +179,14 @@ fn build(options: &Options, names: &[&str]) -> Result<bool> {
 
 /// Runs a part, and returns what it has saved, however it ended.
 fn run(options: &Options, name: &str, supervisor: &Supervisor) -> Result<Part> {
-    let profile = if options.unoptimised {
-        "../debug"
-    } else {
-        "../release"
+    let built = match profile(options, name) {
+        "dev" => "debug",
+        profile => profile,
     };
     let json = options
         .json
         .with_extension(format!("{}.part", std::process::id()));
-    let mut command = Command::new(directory().join(profile).join(name));
+    let mut command = Command::new(directory().join("..").join(built).join(name));
     command.arg(format!("--json={}", json.display()));
     command.args(options.quick.then_some("--quick"));
     command.args(options.passes.map(|passes| format!("--passes={passes}")));
