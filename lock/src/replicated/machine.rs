@@ -81,7 +81,7 @@ impl LockMachine {
     ///   entry, and the client sends one entry for each renewal instead.
     ///
     /// All replicas must call this at the same log index, for example when they apply a command of
-    /// your own. `docs/releases.md` in the repository has the steps for a running cluster.
+    /// your own. This crate's `CHANGELOG.md` has the steps for a running cluster, under 0.1.1.
     pub const fn upgrade(&mut self) {
         self.is_upgraded = true;
     }
