@@ -2,7 +2,7 @@
 
 use alloc::boxed::Box;
 
-use synod_core::machine::{LoadId, Ticket, Wake};
+use synod_core::machine::{LoadId, Ticket};
 use synod_core::replicated_log::LogLoaded;
 use synod_core::replication::{
     Identified as _, LeaderLogNode as _, ReplicaMessage, ReplicaNode as _, RoleDemand,
@@ -20,6 +20,7 @@ use crate::{Position, Term, relay, snapshot, witness};
 
 mod dispatch;
 mod machine;
+mod timers;
 
 /// A node of a Raft cluster, as a [`Machine`](synod_core::Machine) and a [`ReplicatedLog`](synod_core::ReplicatedLog).
 ///
@@ -371,65 +372,7 @@ impl Raft {
         }
     }
 
-    // Time.
-
-    /// Returns when this node records another start, if no heartbeat causes that.
-    fn renewal(&self) -> Option<Wake> {
-        self.node.config.quiesce_after?;
-        self.node.renewal()
-    }
-
-    fn on_tick(&mut self) {
-        if self
-            .renewal()
-            .is_some_and(|it| it.at <= self.node.replica.now)
-        {
-            self.review_standing();
-        }
-        let leads = matches!(self.role, Role::Leader(_));
-        self.node.replica.tick();
-        if !leads {
-            self.node.replica.expire_orphaned_proposals();
-        }
-        let now = self.node.replica.now;
-        match &mut self.role {
-            Role::Leader(leader) if leader.quiescence.is_reached() => {}
-            Role::Leader(leader) => {
-                leader.tick(&self.node);
-                if !leader.has_quorum(&self.node) {
-                    self.become_follower(self.node.term, None, "lost touch with a quorum");
-                } else if leader.is_outpaced(&mut self.node) {
-                    // This node holds unwritten entries in memory, and by default does not deliver those
-                    // that the followers have committed without this disk.
-                    self.become_follower(
-                        self.node.term,
-                        None,
-                        "its disk is much slower than a quorum's",
-                    );
-                }
-            }
-            Role::Candidate(_) if self.node.abstains() => {
-                self.become_follower(self.node.term, None, "a member knows another storage of it");
-            }
-            Role::Candidate(candidate) if now >= candidate.deadline => {
-                let attempt = candidate.attempt + 1;
-                self.campaign(attempt, "the election was not decided in time");
-            }
-            Role::Follower(follower)
-                if follower
-                    .campaigns_at(&self.node)
-                    .is_some_and(|at| now >= at) =>
-            {
-                let attempt = follower.attempt + 1;
-                let why = match follower.is_early {
-                    true => "the leader refuses connections",
-                    false => "heard of no leader in time",
-                };
-                self.campaign(attempt, why);
-            }
-            Role::Candidate(_) | Role::Follower(_) => {}
-        }
-    }
+    // Outputs.
 
     /// Returns the replica, after a flush if one is due.
     #[inline]

@@ -7,7 +7,7 @@ use synod_core::replicated_log::{LogCommand, LogLoad, LogLoaded, LogRecord};
 use synod_core::replication::{StandingNode as _, drain_replica};
 use synod_core::{Instant, Machine, NodeId, Rejected};
 
-use super::{Raft, Role};
+use super::{Raft, Role, timers};
 use crate::{Event, Message};
 
 impl Machine for Raft {
@@ -85,7 +85,7 @@ impl Machine for Raft {
     fn tick(&mut self, now: Instant) {
         self.see(now);
         if !self.node.replica.stopped {
-            self.on_tick();
+            timers::on_tick(self);
         }
     }
 
@@ -128,7 +128,7 @@ impl Machine for Raft {
             }),
         };
         let leads = matches!(self.role, Role::Leader(_));
-        let own = Wake::earlier(own, self.renewal());
+        let own = Wake::earlier(own, timers::renewal(self));
         Wake::earlier(own, self.node.replica.deadline(leads))
     }
 }
