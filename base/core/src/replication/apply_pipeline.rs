@@ -4,20 +4,16 @@
 #[cfg(feature = "planted")]
 pub mod planted;
 mod requests;
+mod snapshots;
 
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use bytes::BytesMut;
-
-use crate::codec::Encode;
-use crate::machine::{Instant, LogIndex, Outbox, StorageId, Ticket, TicketRange, Wake};
+use crate::machine::{Instant, LogIndex, Outbox, Ticket, TicketRange, Wake};
 use crate::replicated_log::{
-    Committed, Entries, LogEvent, LogLoad, LogRecord, Refusal, SnapshotId, SnapshotMeta,
+    Committed, Entries, LogEvent, LogLoad, LogRecord, Refusal, SnapshotMeta,
 };
-use crate::replication::{
-    ApplyQueue, ConfigHistory, LeaderLog, LocalLog, PendingProposals, Recovery,
-};
+use crate::replication::{ApplyQueue, LeaderLog, LocalLog, PendingProposals, Recovery};
 
 /// The outbox of a replicated log with messages `M`, protocol events `D` and notes `N`.
 #[doc(hidden)]
@@ -129,7 +125,7 @@ impl ApplyPipeline {
         self.queue.is_installing()
     }
 
-    // Commit index and snapshots.
+    // The commit index and the applied index.
 
     /// Records that every entry up to `index` is committed.
     #[inline]
@@ -146,14 +142,6 @@ impl ApplyPipeline {
         self.has_work |= self.commit > self.queue.delivered();
     }
 
-    /// Records that the storage has this snapshot at the start, so the entries that it covers are
-    /// committed. The snapshot is delivered first, and no entry up to `from` is delivered again.
-    pub fn restore_at_start(&mut self, snapshot: SnapshotMeta, from: LogIndex) {
-        self.commit = self.commit.max(snapshot.index());
-        self.queue.restore_at_start(from);
-        self.snapshot = Some(snapshot);
-    }
-
     /// Records that the state machine has applied every entry up to `through`. Returns whether it
     /// is ahead of the delivered entries: a durable state machine has applied them before this
     /// start, so they are committed.
@@ -168,63 +156,6 @@ impl ApplyPipeline {
         // start does.
         self.has_work |= before < self.commit || self.queue.is_starting();
         through > before
-    }
-
-    /// Returns the description of a snapshot that covers every entry up to `applied`, or `None` if
-    /// the log does not have that entry or it is not committed. See
-    /// [`ReplicatedLog::describe`](crate::replicated_log::ReplicatedLog::describe).
-    #[must_use]
-    pub fn describe_snapshot<C: Encode>(
-        &self,
-        log: &impl LocalLog,
-        history: &ConfigHistory<C>,
-        origin: StorageId,
-        applied: LogIndex,
-    ) -> Option<SnapshotMeta> {
-        if applied > self.commit || applied == LogIndex::START {
-            return None;
-        }
-        let stamp = log.stamp_at(applied)?;
-        let mut config = BytesMut::new();
-        history.at(applied).encode(&mut config);
-        let id = SnapshotId {
-            origin,
-            index: applied,
-        };
-        Some(SnapshotMeta {
-            id,
-            stamp,
-            config: config.freeze(),
-            size: 0,
-        })
-    }
-
-    /// Records that a snapshot of this node's state machine is durable and current, and compacts
-    /// the log. The last `retained` entries before the snapshot stay in the log, and so do entries
-    /// that the state machine still needs. Returns the last compacted entry, or `None` if nothing
-    /// was compacted.
-    pub fn compact_log<C, M, D, N>(
-        &mut self,
-        log: &mut impl LocalLog,
-        history: &mut ConfigHistory<C>,
-        snapshot: SnapshotMeta,
-        retained: u64,
-        outbox: &mut LogOutbox<M, D, N>,
-    ) -> Option<LogIndex> {
-        let covered = snapshot.index();
-        if covered <= self.snapshot_index() || covered > self.commit {
-            return None;
-        }
-        self.snapshot = Some(snapshot);
-        let through = LogIndex(covered.0.saturating_sub(retained)).min(self.queue.delivered());
-        let stamp = log.stamp_at(through)?;
-        if through <= log.compacted() {
-            return None;
-        }
-        log.compact(through, stamp);
-        history.compact(through);
-        outbox.write(LogRecord::Compact { through, stamp });
-        Some(through)
     }
 
     // Deliveries.
@@ -376,35 +307,6 @@ impl ApplyPipeline {
         if self.queue.delivered() == before && before < end {
             self.queue.pause(now + self.settings.pause);
         }
-    }
-
-    /// Replaces the log with a snapshot. Once the snapshot is durable, the state machine is
-    /// restored from it, and `note` becomes available; the machine then calls
-    /// [`installed`](Self::installed).
-    pub fn install<M, D, N>(
-        &mut self,
-        meta: SnapshotMeta,
-        note: N,
-        outbox: &mut LogOutbox<M, D, N>,
-    ) {
-        let (index, stamp) = (meta.index(), meta.stamp);
-        self.commit_to(index);
-        self.queue.install(index);
-        self.proposals
-            .forget_through(index, |ticket| outbox.event_now(LogEvent::Unknown(ticket)));
-        self.displace_older(index, stamp, outbox);
-        outbox.note_after(note);
-        if self.restores_snapshots {
-            // The application reads the snapshot from the disk, so it must be current there first.
-            outbox.event_after(LogEvent::Restore(meta.clone()));
-        }
-        self.snapshot = Some(meta);
-    }
-
-    /// Records that the snapshot up to `index` is durable and current.
-    pub fn installed(&mut self, index: LogIndex) {
-        self.queue.installed(index);
-        self.has_work = true;
     }
 
     // Time.
