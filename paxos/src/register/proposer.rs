@@ -157,6 +157,7 @@ impl Proposer {
         let stage = Stage::Prepare(Prepare::new(
             configuration.phases().phase1(),
             asked,
+            #[cfg(feature = "planted")]
             planted!(node, EpochsUnordered),
         ));
         let round = Round {

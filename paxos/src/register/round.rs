@@ -52,6 +52,7 @@ pub(crate) struct Prepare {
     /// The acceptors that have no room.
     pub(crate) full: NodeSet,
     /// Planted: votes are ordered by ballot only.
+    #[cfg(feature = "planted")]
     by_ballot: bool,
 }
 
@@ -74,7 +75,11 @@ pub(crate) struct Proposal {
 pub(crate) struct Clash(pub(crate) Ballot);
 
 impl Prepare {
-    pub(crate) fn new(phase1: &Quorum, asked: u64, by_ballot: bool) -> Self {
+    pub(crate) fn new(
+        phase1: &Quorum,
+        asked: u64,
+        #[cfg(feature = "planted")] by_ballot: bool,
+    ) -> Self {
         Self {
             tally: Tally::new(phase1.clone()),
             asked,
@@ -82,6 +87,7 @@ impl Prepare {
             holders: NodeSet::EMPTY,
             floor: Ballot::START,
             full: NodeSet::EMPTY,
+            #[cfg(feature = "planted")]
             by_ballot,
         }
     }
@@ -128,8 +134,11 @@ impl Prepare {
     /// the older content. The phase-1 quorums of an epoch need not intersect the phase-2 quorums of
     /// the next one.
     const fn rank(&self, vote: &Vote) -> (u64, Ballot) {
-        let epoch = if self.by_ballot { 0 } else { vote.epoch };
-        (epoch, vote.ballot)
+        #[cfg(feature = "planted")]
+        if self.by_ballot {
+            return (0, vote.ballot);
+        }
+        (vote.epoch, vote.ballot)
     }
 
     /// Returns the content from which the round continues: that of the highest ballot (§2.2) in the
