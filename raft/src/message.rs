@@ -173,6 +173,30 @@ impl Content {
         };
         is_sound && term.0 <= LIMIT
     }
+
+    /// Whether a sender with the wrong storage is told so. A node that abstains hears the other
+    /// messages from every peer whose storage it recognises.
+    pub(crate) fn is_answered(&self) -> bool {
+        match self {
+            Self::WrongStorage { .. } => false,
+            // An older copy may receive a snapshot from any node.
+            Self::Extension(extension) => !matches!(**extension, Extension::Chunk { .. }),
+            Self::RequestVote { .. }
+            | Self::RequestVoteReply { .. }
+            | Self::PreVote { .. }
+            | Self::PreVoteReply { .. }
+            | Self::TimeoutNow
+            | Self::AppendEntries(_)
+            | Self::AppendAccepted { .. }
+            | Self::AppendRejected { .. }
+            | Self::InstallSnapshot(_)
+            | Self::SnapshotReceived { .. }
+            | Self::Propose { .. }
+            | Self::ProposeReply { .. }
+            | Self::ReadIndex { .. }
+            | Self::ReadIndexReply { .. } => true,
+        }
+    }
 }
 
 impl From<Extension> for Content {

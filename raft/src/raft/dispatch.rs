@@ -51,13 +51,7 @@ impl Raft {
             Decoded::Protocol(_) | Decoded::Unreadable => return self.node.replica.drop_message(),
         };
 
-        let is_answered = match &content {
-            Content::WrongStorage { .. } => false,
-            // An older copy may receive a snapshot from any node.
-            Content::Extension(extension) => !matches!(**extension, Extension::Chunk { .. }),
-            _ => true,
-        };
-        if self.admits(from, generation, is_answered) {
+        if self.admits(from, generation, content.is_answered()) {
             self.on_message(from, term, content);
         }
     }
