@@ -1,4 +1,5 @@
-//! Classic bugs that a checker must find, one at a time. Only a build with the feature `planted` contains them.
+//! Classic bugs that a checker must find, one at a time. Only a build with the feature `planted`
+//! can switch them on.
 
 /// A way to break Raft.
 #[cfg(feature = "planted")]

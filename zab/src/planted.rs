@@ -1,5 +1,5 @@
-//! Known bugs of ZAB implementations, to be found by the checkers of the tests. A configuration plants one at a time.
-//! They exist only with the feature `planted`, which is for tests.
+//! Known bugs of ZAB implementations, to be found by the checkers of the tests. A configuration
+//! plants one at a time. Only a build with the feature `planted` can switch them on.
 
 /// A bug that a test can plant in a node.
 #[cfg(feature = "planted")]

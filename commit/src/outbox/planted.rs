@@ -1,4 +1,5 @@
-//! Classic bugs of outboxes that the tests must find. Only a build with the feature `planted` contains them.
+//! Classic bugs of outboxes that the tests must find. Only a build with the feature `planted` can
+//! switch them on.
 
 /// A way to break an outbox.
 #[cfg(feature = "planted")]

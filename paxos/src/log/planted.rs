@@ -1,5 +1,5 @@
-//! Classic bugs for checkers to find, one at a time. They exist only with the feature `planted`, which no build for
-//! users has.
+//! Classic bugs for checkers to find, one at a time. Only a build with the feature `planted` can
+//! switch them on.
 
 /// A bug that breaks Multi-Paxos.
 #[cfg(feature = "planted")]

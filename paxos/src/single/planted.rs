@@ -1,5 +1,5 @@
-//! Classic bugs, planted one at a time to test the checkers. They exist only with the feature
-//! `planted`, never in users' builds.
+//! Classic bugs, planted one at a time to test the checkers. Only a build with the feature
+//! `planted` can switch them on.
 
 /// A way to break single-decree Paxos or Fast Paxos.
 #[cfg(feature = "planted")]

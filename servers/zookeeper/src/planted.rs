@@ -1,4 +1,5 @@
-//! Bugs that a checker must find, one at a time. Only a build with the feature `planted` has them.
+//! Bugs that a checker must find, one at a time. Only a build with the feature `planted` can switch
+//! them on.
 
 /// A way to break the server.
 #[cfg(feature = "planted")]

@@ -1,4 +1,5 @@
-//! Bugs that the tests must find, one at a time. Only a build with the feature `planted` has them.
+//! Bugs that the tests must find, one at a time. Only a build with the feature `planted` can switch
+//! them on.
 
 /// A way to break the register.
 #[cfg(feature = "planted")]

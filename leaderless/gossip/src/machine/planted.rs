@@ -1,4 +1,5 @@
-//! Classic bugs that the simulation must find. Only a build with the feature `planted` has them.
+//! Classic bugs that the simulation must find. Only a build with the feature `planted` can switch
+//! them on.
 
 /// A way to break gossip.
 #[cfg(feature = "planted")]

@@ -33,7 +33,7 @@ impl Default for Config {
     }
 }
 
-/// A known bug, planted to test the checkers. Users' builds do not contain it.
+/// A known bug, planted to test the checkers. Users' builds cannot switch it on.
 #[cfg(feature = "planted")]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum Bug {
