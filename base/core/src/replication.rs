@@ -1,6 +1,11 @@
 //! The identities of nodes, and the start of a log from its storage or from a backup.
+//!
+//! Raft, Multi-Paxos and ZAB are also built from this module. Those parts are hidden here, and
+//! [The shared core of the logs] explains them.
+//!
+//! [The shared core of the logs]: https://docs.rs/synod/latest/synod/manual/internals/replica/index.html
 
-// The hidden items are the parts that Raft, Multi-Paxos and ZAB are built from.
+// That page is `docs/internals/replica.md`. These are the hidden parts:
 //
 // | part | what it does |
 // |---|---|

@@ -128,6 +128,9 @@ impl ApplyPipeline {
     // The commit index and the applied index.
 
     /// Records that every entry up to `index` is committed.
+    ///
+    /// The protocol decides that; the pipeline checks nothing. A lower index is ignored, because a
+    /// late message or a new leader may know of fewer commits than this node does.
     #[inline]
     pub fn commit_to(&mut self, index: LogIndex) {
         if index > self.commit {
@@ -195,6 +198,9 @@ impl ApplyPipeline {
         if let Some(snapshot) = self.queue.starts_from(self.snapshot.as_ref()) {
             outbox.event_now(LogEvent::Restore(snapshot));
         }
+        // A quorum of other nodes can commit an entry before this disk has it. If a durable state
+        // machine applied that entry and the node crashed, the state machine would be ahead of its
+        // log, and the node would stop (`Replica::on_applied`).
         let stored = self.commit.min(log.durable());
         let through = if self.delivers_early {
             self.commit
@@ -221,6 +227,8 @@ impl ApplyPipeline {
                 }
             }
         }
+        // Reads come last, so the application receives the entries that a read must see before it
+        // receives the read (dissertation §6.4, step 4).
         while let Some((index, tickets)) = self.queue.next_ready_read() {
             for ticket in tickets.iter() {
                 outbox.event_now(LogEvent::Read { ticket, index });
@@ -261,6 +269,10 @@ impl ApplyPipeline {
         named: Option<Ticket>,
         outbox: &mut LogOutbox<M, D, N>,
     ) {
+        // An entry of another term is committed while proposals wait. In Raft and ZAB, index and
+        // term identify an entry (Raft §5.3), so a proposal at that index is displaced. A leader of
+        // Paxos proposes the values that it finds again in its own ballot (Paxos Made Simple §2.2).
+        // To report such a value as displaced would make its caller repeat a committed command.
         if self.proposals.any_outside(entries.stamp()) {
             match self.recovery {
                 Recovery::KeepsTerms => {

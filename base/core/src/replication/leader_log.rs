@@ -303,6 +303,9 @@ impl LeaderLog {
     }
 
     /// Records that every entry up to `through` is durable.
+    ///
+    /// The index alone identifies the entries, because a truncation lowers the indexes in all notes
+    /// that wait (`LeaderLogNode::clamp_notes`).
     #[inline]
     pub fn persisted(&mut self, through: LogIndex) {
         debug_assert!(

@@ -54,6 +54,10 @@ impl ReadRounds {
 
     /// Requests another round, and returns its number. Answers to the current round may have been
     /// sent before the read.
+    ///
+    /// If they counted, a follower could answer, then help to elect another leader, and that leader
+    /// could commit a write before the read arrives here. The late answer would confirm a read that
+    /// misses the write (`a_delayed_or_repeated_answer_confirms_no_later_read`).
     #[inline]
     const fn request_round(&mut self) -> Round {
         self.round_wanted = true;
@@ -69,6 +73,11 @@ impl ReadRounds {
 
     /// Answers the reads whose index is committed and which wait for `round` or an earlier one. A
     /// quorum has answered `round`.
+    ///
+    /// Both conditions are needed (dissertation §6.4). The round shows that no later leader had
+    /// committed an entry when the read arrived. The index of a new leader's read may still be
+    /// uncommitted, and until it is committed the leader does not know all earlier commits
+    /// (`after_a_restart_a_read_waits_for_the_new_term`).
     pub fn answer(&mut self, leader: &mut impl ServingNode, round: Round) {
         let commit = leader.replica().pipeline.commit();
         let now = leader.replica().now;

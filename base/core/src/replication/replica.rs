@@ -44,6 +44,8 @@ pub use stored::{
 /// `C` is a configuration, `M` a message, `D` an event of the protocol, `N` a note of the protocol to itself, and
 /// `L` a [`LocalLog`](crate::replication::LocalLog). The protocol starts a replica from a [`StoredState`], adds what it must
 /// remember (terms, votes, epochs) and implements [`ReplicaNode`].
+///
+/// `docs/internals/replica.md` explains the parts, and follows an entry through them.
 #[doc(hidden)]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Replica<C, M, D, N, L = LeaderLog> {
@@ -149,6 +151,10 @@ impl<C, M, D, N, L> Replica<C, M, D, N, L> {
     }
 
     /// Whether a message was sent to this node on the current link of its sender.
+    ///
+    /// A message of an earlier link may come from an earlier start of the peer, or from another
+    /// storage. The peer's introduction vouches only for the current link, so the protocol drops
+    /// such a message (`messages_of_other_links_or_for_other_nodes_are_dropped`).
     #[inline]
     #[must_use]
     pub fn is_current(&self, envelope: &Envelope<M>) -> bool {
@@ -156,6 +162,11 @@ impl<C, M, D, N, L> Replica<C, M, D, N, L> {
     }
 
     /// Sends a message once everything written so far is durable: the default. Does nothing without a link.
+    ///
+    /// A node must store its term, its vote and its entries before it answers (Raft figure 2).
+    /// Otherwise it could grant a vote, crash before the write, and grant a second vote in the same
+    /// term. The message waits for all earlier records, so the caller need not know on which of
+    /// them it depends.
     pub fn send(&mut self, to: NodeId, message: M) {
         if let Some(envelope) = self.envelope(to, message) {
             self.outbox.send_after(envelope);
@@ -164,8 +175,10 @@ impl<C, M, D, N, L> Replica<C, M, D, N, L> {
 
     /// Sends a message without waiting for a write. Each caller says why that is safe.
     ///
-    /// Only the first write of a storage is always waited for. Every message names the storage, and a node that loses
-    /// its disk after its name was heard would return as a stranger.
+    /// The message still waits until the identity is durable, because every message names the
+    /// storage. A node that crashed before its first write would draw another storage id, and peers
+    /// that had heard the first one would refuse it
+    /// (`a_storage_id_is_sent_only_once_it_is_durable`).
     pub fn send_now(&mut self, to: NodeId, message: M) {
         if !self.is_founded {
             return self.send(to, message);
@@ -237,6 +250,9 @@ impl<C, M, D, N, L> Replica<C, M, D, N, L> {
     // The disk.
 
     /// Marks a write as durable, and all before it.
+    ///
+    /// This releases the messages and events that have waited for the write. The protocol must take
+    /// its notes from the outbox next: only a note marks the written entries as durable.
     #[inline]
     pub fn write_ended(&mut self, write: WriteId) {
         if self.staged.is_some() {
@@ -250,6 +266,9 @@ impl<C, M, D, N, L> Replica<C, M, D, N, L> {
         }
         self.durable_identity.persisted(write);
         self.outbox.persisted(write);
+        // Writes become durable in order, and a node that is not founded puts its state into its
+        // first write (`StoredState::start`). So the end of any write proves that the identity is
+        // durable.
         self.is_founded = true;
         self.disk.ends(self.now, self.outbox.is_writing());
         adapt_patience(self);
@@ -265,6 +284,9 @@ impl<C, M, D, N, L> Replica<C, M, D, N, L> {
 
     /// Returns whether the protocol must write, send and deliver what has gathered before the next [`poll`](Self::poll),
     /// and takes that as done. Inputs only [mark work](ApplyPipeline::mark_work).
+    ///
+    /// The flush waits until the driver asks for an output and none is ready. So all inputs until
+    /// then share one write, and one message to each peer as far as the limits allow.
     #[inline]
     pub fn take_flush(&mut self) -> bool {
         !self.outbox.has_ready() && !self.stopped && self.pipeline.take_work()

@@ -63,6 +63,7 @@ impl ApplyPipeline {
             return None;
         }
         self.snapshot = Some(snapshot);
+        // The retained entries let a follower that lags a little catch up without the snapshot.
         let through = LogIndex(covered.0.saturating_sub(retained)).min(self.queue.delivered());
         let stamp = log.stamp_at(through)?;
         if through <= log.compacted() {
@@ -86,6 +87,10 @@ impl ApplyPipeline {
         let (index, stamp) = (meta.index(), meta.stamp);
         self.commit_to(index);
         self.queue.install(index);
+        // A snapshot does not show which entries it covers, so a proposal among them may or may not
+        // be committed (`a_proposal_below_a_snapshot_becomes_unknown`). A proposal of an earlier
+        // term beyond the snapshot is displaced, if terms never decrease along the log
+        // (`proposals_after_a_snapshot_of_a_later_term_are_displaced`).
         self.proposals
             .forget_through(index, |ticket| outbox.event_now(LogEvent::Unknown(ticket)));
         self.displace_older(index, stamp, outbox);

@@ -131,6 +131,8 @@ pub trait Identified: IdentityRules {
         match self.identity_mut().recognise(from, storage, parts) {
             Some(StorageCheck::Known) => Ok(()),
             Some(StorageCheck::First) => {
+                // The record must outlast a restart of this node. Otherwise the peer could lose its
+                // disk meanwhile, and this node would record the empty one as its first.
                 self.write_identity();
                 Ok(())
             }

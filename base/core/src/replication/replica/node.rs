@@ -132,6 +132,8 @@ pub trait ReplicaNode: IdentityRules + Sized {
     ///
     /// A commit without this disk proves too little, because all disks may have become slow just
     /// after the followers' syncs. So the leader times a new entry, which `append_blank` appends.
+    ///
+    /// `a_leader_stays_if_the_other_disks_become_slow_one_sync_later` has that schedule.
     fn is_outpaced(&mut self, limit: Duration, append_blank: impl FnOnce(&mut Self)) -> bool {
         let replica = self.replica();
         let now = replica.now;
@@ -161,6 +163,11 @@ pub trait ReplicaNode: IdentityRules + Sized {
     /// peer, it drops the message and answers with `stranger`. A message of that kind gets no answer: two nodes that do
     /// not recognise each other would exchange them without end. A node that
     /// [`abstains`](Identified::abstains) hears only the leader that has invited it, and the kinds that get no answer.
+    ///
+    /// Two quorums protect an entry only if their common node remembers it (Raft §5.4.1). Suppose
+    /// that A and B commit an entry while C is down, and B returns with an empty disk. If C counted
+    /// the vote of B, it would lead without that entry. So the protocol calls this before it acts
+    /// on the term of a message (`a_node_that_lost_its_disk_is_recognised_and_stops`).
     #[inline(always)]
     fn admits(
         &mut self,

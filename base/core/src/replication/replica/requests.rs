@@ -103,6 +103,9 @@ impl<C: Members, M, D, N, L: LocalLog> Replica<C, M, D, N, L> {
             ReadLevel::Stale => LogIndex::START,
         };
         let ticket = self.pipeline.begin_read();
+        // The read also waits for the entries that this node has delivered, so it never sees less
+        // than this node has reported as committed. The token of a session may lie beyond them, if
+        // the client has written through another node (`a_session_reads_its_own_writes`).
         let index = at.max(self.pipeline.delivered());
         self.pipeline
             .schedule_read(self.now, index, TicketRange::one(ticket));
@@ -134,6 +137,10 @@ impl<C: Members, M, D, N, L: LocalLog> Replica<C, M, D, N, L> {
 
     /// Gives up all forwarded requests: the leader has changed or is out of reach. Requests that were not sent are
     /// refused; the outcome of the others is unknown.
+    ///
+    /// The node never repeats a proposal to the next leader. The old leader may have appended it,
+    /// and the command would then be applied twice (Raft §8). Only the caller can make a retry
+    /// safe, by a session (`forwarded_requests_end_when_another_node_leads`).
     pub fn abandon_forwards(&mut self) {
         for forward in self.forwards.give_up() {
             self.pipeline
@@ -158,6 +165,10 @@ impl<C: Members, M, D, N, L: LocalLog> Replica<C, M, D, N, L> {
     }
 
     /// Schedules or refuses reads by the answer of the leader.
+    ///
+    /// The leader has confirmed the index, but this follower may not have that entry yet. So the
+    /// read waits until this node has delivered it (dissertation §6.4;
+    /// `a_forwarded_read_is_answered_after_the_entries_that_it_must_see`).
     pub fn on_read_at(&mut self, ticket: Ticket, index: Result<LogIndex, ForwardRefusal>) {
         match self.forwards.read_at(ticket) {
             Some(tickets) => self
@@ -189,6 +200,10 @@ impl<C: Members, M, D, N, L: LocalLog> Replica<C, M, D, N, L> {
     ///
     /// Returns whether the state machine has applied entries before this start that were not delivered since. The
     /// protocol then marks them as committed.
+    ///
+    /// That is safe, because a state machine applies only committed entries. After a restart it may
+    /// know more than the node, which does not store each commit
+    /// (`a_state_machine_may_be_ahead_of_the_commit_index`).
     #[inline]
     #[must_use]
     pub fn on_applied(&mut self, through: LogIndex) -> bool {

@@ -33,6 +33,13 @@ pub trait ServingNode: ReplicaNode {
     fn check_room(&self, uncommitted: usize, weight: usize) -> Result<(), Refusal> {
         let replica = self.replica();
         let limit = replica.limits.uncommitted_bytes;
+        // The first limit holds while no quorum answers. It spares a proposal that is alone, or a
+        // command that weighs more than the limit could never be committed
+        // (`the_longest_command_is_accepted_when_no_other_is_pending`).
+        //
+        // The second limit holds while this node's disk hangs. The followers then commit without
+        // it, so `uncommitted` stays low, but no entry can leave memory before it is durable
+        // (`a_leader_with_a_hung_disk_accepts_no_more_than_its_limit`).
         let what = if uncommitted > 0 && uncommitted + weight > limit {
             "the bytes of uncommitted proposals"
         } else if replica.limits.is_memory_full(replica.log.bytes()) {

@@ -189,6 +189,11 @@ pub trait StandingNode: ReplicaNode {
     }
 
     /// Records that `from` has durably promised this node's term, and has stored the log up to `index`.
+    ///
+    /// A start reveals only a copy that is older than that start. Suppose that B acknowledges an
+    /// entry, and returns at once with a copy from just before it. B has every start that its peers
+    /// know. But this node names the acknowledged position on the new link, so B finds that it
+    /// lacks the entry, and abstains (`a_copy_that_lacks_one_entry_does_not_count`).
     #[inline]
     fn note_acknowledged(&mut self, from: NodeId, index: LogIndex) {
         let stamp = self.promised_term();
@@ -198,6 +203,10 @@ pub trait StandingNode: ReplicaNode {
     }
 
     /// Handles the standing of a peer. The protocol must [review](Self::review_standing) next.
+    ///
+    /// The review cannot wait for the next flush. The standing may have the news of an older copy,
+    /// and the next message may be the last vote that a candidate needs. The candidate must give up
+    /// first, because it may have counted a vote that the copy has forgotten.
     #[cold]
     fn on_standing(&mut self, from: NodeId, commands: &[Bytes]) {
         // A later release may add fields at the end.
@@ -244,11 +253,16 @@ pub trait StandingNode: ReplicaNode {
 
     /// Sends the standings that are due. The protocol calls this first in each flush, in every
     /// role. It needs no timer, because heartbeats cause flushes.
+    ///
+    /// Returns the change of the role that an older copy requires, which may be this node or a
+    /// peer. Only the protocol can change its role, and it must do so before it handles another
+    /// message or sends anything for the old role.
     #[inline]
     fn review_standing(&mut self, heartbeat: Duration) -> Option<RoleDemand> {
         let term = self.promised_term();
         let replica = self.replica_mut();
         let standings = &mut replica.standings;
+        // Before its first link, a node has no peer to tell or to compare with.
         standings.recovery.began?;
 
         let is_due = replica.now >= standings.due
@@ -335,6 +349,10 @@ fn review(node: &mut impl StandingNode, heartbeat: Duration) -> Option<RoleDeman
 }
 
 /// Records another start after this node has stored entries, so that each copy without them lacks it.
+///
+/// Peers forget the acknowledgements when they restart, but they store the starts. Without new
+/// starts, a restart of all nodes would hide every copy that was made while the node ran
+/// (`young_copies_are_noticed_after_a_restart_of_all_nodes`).
 fn renew(node: &mut impl StandingNode) {
     let replica = node.replica_mut();
     let (standings, now) = (&mut replica.standings, replica.now);

@@ -197,6 +197,10 @@ impl<P: ProtocolState, C: Members> StoredState<P, C> {
 
 impl<C, M, D, N, L> Replica<C, M, D, N, L> {
     /// Writes the state of the protocol together with the identity of the storage.
+    ///
+    /// Records reach the disk in the order of the calls. A protocol therefore writes a new term
+    /// before the entries of that term, and no crash leaves such an entry beside an earlier term
+    /// (`no_crash_leaves_an_entry_without_its_term`).
     pub fn write_state<P: ProtocolState>(&mut self, protocol: &P) {
         let known = self.identity.known();
         let mut out = BytesMut::with_capacity(64 + 16 * known.len() + self.founding.len());

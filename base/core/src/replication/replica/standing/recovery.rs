@@ -235,6 +235,17 @@ pub(super) fn follow_own_storage(node: &mut impl StandingNode) {
 }
 
 /// Spreads the news of the copies that wait for this leader, and begins an election or a check.
+///
+/// A leader must not invite a voter in the term in which it has heard the news. Otherwise:
+///
+/// 1. A leads term 5. B votes for C in term 6, and that vote is delayed.
+/// 2. B returns with a copy from before its vote, and A invites it.
+/// 3. A and B commit an entry in term 5.
+/// 4. C receives the vote, and leads term 6 without that entry.
+///
+/// So the leader ends its term, if the other voters can elect a leader without the copies
+/// (`an_older_copy_of_a_promoted_learner_catches_up_in_a_new_term`). The leader of the later term
+/// checks that it still leads, and only then invites the copy.
 pub(super) fn check_for_copies(node: &mut impl StandingNode) {
     let term = node.promised_term();
     let has_work = take(&mut node.replica_mut().standings.recovery.has_work);
@@ -282,6 +293,9 @@ pub(super) fn invitation(node: &impl StandingNode, peer: &Peer) -> Option<(u64, 
     let (term, check) = request.check?;
     let is_confirmed =
         term == node.promised_term() && check <= replica.standings.recovery.confirmed;
+    // A quorum has confirmed this leader after the request arrived. So no later leader had
+    // committed an entry by then, and this log has every committed entry that the copy has lost.
+    // The token keeps an invitation from answering a later request.
     is_confirmed.then(|| (request.token, replica.log.last()))
 }
 
