@@ -6,6 +6,8 @@
 
 use core::time::Duration;
 
+// `Identified` provides `abstains`. `ReplicaNode` provides `write_state`. `StandingNode` provides
+// `note_acknowledged`.
 use synod_core::replication::{Identified as _, ReplicaNode as _, StandingNode as _};
 use synod_core::{Instant, LogIndex, NodeId};
 use synod_quorum::{Quorum, Tally, Verdict};

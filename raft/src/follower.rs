@@ -5,6 +5,8 @@ use core::time::Duration;
 
 use bytes::Bytes;
 use synod_core::replicated_log::{Entries, LogPosition, SnapshotId, SnapshotMeta};
+// `Identified` provides `introduce`. `LeaderLogNode` provides `append`, `install` and `truncate`.
+// `StandingNode` provides `stop_for_loss`.
 use synod_core::replication::{
     Identified as _, LeaderLogNode as _, StagedChunk, StandingNode as _, has_room_to_catch_up,
     stage_chunk,
@@ -277,6 +279,9 @@ impl Follower {
                 new = new.after(index);
                 continue;
             }
+            // The entry conflicts with the leader's and is not committed (figure 2, step 3). The
+            // truncation lowers the acknowledgement that waits for the disk, so the new entries
+            // need one of their own.
             node.truncate(index);
             self.scheduled_ack = None;
         }

@@ -6,6 +6,8 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use synod_core::machine::Ticket;
 use synod_core::replicated_log::{Entry, EntryKind};
+// `LeaderLogNode` provides `config_changed`. `ServingNode` provides `check_forwarded` and
+// `check_room`.
 use synod_core::replication::{LeaderLogNode as _, ReadRounds, ServingNode as _, spend_forwarded};
 use synod_core::{Instant, LogIndex, NodeId, Refusal};
 

@@ -6,6 +6,8 @@ use core::time::Duration;
 
 use synod_core::machine::{LoadId, mix};
 use synod_core::replicated_log::{SnapshotId, SnapshotMeta};
+// `Identified` provides `abstains`, `forget_removed` and `linked`. `IdentityRules` provides
+// `can_elect` and `can_hold`.
 use synod_core::replication::{
     Identified as _, IdentityRules as _, Introduction, LeaderLog, LeaderLogNode, ReplicaMessage,
     ReplicaNode, SnapshotSender,

@@ -1,9 +1,14 @@
 //! The role of a node, and the transitions between roles.
+//!
+//! `docs/internals/replica.md` explains `node.replica` and the traits of `Node`.
 
 use alloc::boxed::Box;
 
 use synod_core::machine::{LoadId, Ticket};
 use synod_core::replicated_log::LogLoaded;
+// `Identified` provides `abstains` and `agree_on_cluster`. `LeaderLogNode` provides `write_open`.
+// `ReplicaNode` provides `report_applied`. `StandingNode` provides `review_standing` and
+// `take_check`.
 use synod_core::replication::{
     Identified as _, LeaderLogNode as _, ReplicaMessage, ReplicaNode as _, RoleDemand,
     StandingNode as _,
@@ -119,8 +124,12 @@ impl Raft {
             // Write the open entries, as a flush just before the transition would have done: a crash here leaves the
             // same state.
             node.write_open(node.term.stamp());
+            // No quorum will confirm these reads, and the next leader may commit entries that they
+            // would miss (`reads_are_refused_when_the_leader_steps_down`).
             leader.reads.refuse_all(node);
             leader.changes.abandon(node);
+            // The proposals stay pending, because the next leader may commit them. Their time-out
+            // without a leader begins now.
             node.replica.pipeline.leader_contact(node.replica.now);
         }
         if leader != node.replica.leader {
@@ -128,6 +137,8 @@ impl Raft {
         }
         let node = &mut self.node;
         if term > node.term {
+            // This record precedes the entries of the new leader, and their acknowledgements wait
+            // for it (figure 2; `no_crash_leaves_an_entry_without_its_term`).
             node.enter_term(term, None);
         }
         node.replica.leader = leader;
@@ -237,6 +248,10 @@ impl Raft {
     }
 
     /// Changes the role, or checks the term, if an older copy of a storage requires it.
+    ///
+    /// `StandingNode::review_standing` decides what is due, but can neither change a role nor ask a
+    /// quorum. So it returns a demand, and a leader checks its term in the same way as it confirms
+    /// a read.
     #[inline(always)]
     fn review_standing(&mut self) {
         let heartbeat = self.node.config.timing.heartbeat;
@@ -254,6 +269,9 @@ impl Raft {
     fn meet_demand(&mut self, demand: RoleDemand) {
         match (demand, &mut self.role) {
             (RoleDemand::Reelect(why), Role::Leader(leader)) => {
+                // The copy may have forgotten a vote, so it rejoins only in a later term. This node
+                // campaigns for that term at once. It first releases its lease, because a follower
+                // grants no vote while it is bound.
                 leader.lease.release(&mut self.node, &mut leader.peers);
                 self.become_follower(self.node.term, None, why);
                 self.take_over();
@@ -300,6 +318,9 @@ impl Raft {
     // Notes and loads.
 
     /// Carries out the notes whose writes are durable.
+    ///
+    /// A note was left in an earlier input, so the term and the role may have changed since. Each
+    /// arm that speaks for a term checks that term again.
     fn run_notes(&mut self) {
         let mut stored = None;
         while let Some(note) = self.node.replica.outbox.next_note() {
@@ -316,6 +337,8 @@ impl Raft {
                         self.node.replica.pipeline.persisted();
                         stored = Some(through);
                     }
+                    // The entries are durable in any term. But `matched` was compared with the log
+                    // of one leader, and says nothing about the log of the next (§5.3).
                     if let (Some((term, matched)), Role::Follower(follower)) = (ack, role)
                         && term == self.node.term
                     {
@@ -331,6 +354,9 @@ impl Raft {
                         && term == self.node.term
                         && !candidate.pre
                     {
+                        // A candidate counts its own vote only now. If it led before the write and
+                        // crashed, it could vote for another node in the same term (§5.2;
+                        // `a_late_vote_for_itself_does_not_count_in_a_later_term`).
                         let verdict = candidate.record(self.node.replica.id(), true);
                         self.count_votes(verdict);
                     }
@@ -352,6 +378,8 @@ impl Raft {
                 (Note::Refused { .. } | Note::Deposed { .. }, _) => {}
             }
         }
+        // The leader's own disk may be the last one of the quorum, and then no further answer
+        // arrives (`the_opening_entry_counts_for_the_leader_once_it_is_durable`).
         if stored > Some(self.node.replica.pipeline.commit())
             && let Role::Leader(leader) = &mut self.role
         {
@@ -388,6 +416,7 @@ impl Raft {
     #[inline(never)]
     fn flush(&mut self) {
         let heartbeat = self.node.config.timing.heartbeat;
+        // The steps that can end a role come first, so that the role which remains is flushed.
         self.review_standing();
         self.node.report_applied(heartbeat, |node, applied| {
             node.replica_message(ReplicaMessage::Applied(applied))
@@ -413,12 +442,15 @@ impl Raft {
             }
             Role::Candidate(_) => node.note_written(None),
         }
+        // A note is due at once if no write is pending, as for the answer to a heartbeat. No call
+        // of `persisted` would follow to carry it out.
         if self.node.replica.outbox.has_note() {
             self.run_notes();
         }
         if self.node.config.witness {
             witness::skip_committed(&mut self.node);
         }
+        // Delivery comes last, because the notes may have advanced the commit index.
         self.node.replica.deliver(|_| None);
     }
 

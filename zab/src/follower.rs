@@ -4,6 +4,8 @@ use alloc::boxed::Box;
 use core::time::Duration;
 
 use synod_core::replicated_log::{LogPosition, SnapshotId, Stamp};
+// `Identified` provides `agree_on_cluster`. `LeaderLogNode` provides `append`, `install` and
+// `truncate`. `ReplicaNode` provides `show_life`. `StandingNode` provides `stop_for_loss`.
 use synod_core::replication::{
     Identified as _, LeaderLogNode as _, ReplicaMessage, ReplicaNode as _, Round, StagedChunk,
     StandingNode as _, has_room_to_catch_up, stage_chunk,
@@ -188,6 +190,7 @@ impl Follower {
             return Ok(());
         }
         if to.index < node.replica.log.last() && !planted!(node, TruncationSkipped) {
+            // None of these entries is committed: the check above has stopped this node otherwise.
             node.truncate(to.index.next());
         }
         self.is_prefix = true;

@@ -6,6 +6,8 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use synod_core::machine::Ticket;
 use synod_core::replicated_log::{Entry, EntryKind, LogPosition};
+// `LeaderLogNode` provides `config_changed` and `write_open`. `ServingNode` provides `refuse_read`.
+// `StandingNode` provides `note_acknowledged`.
 use synod_core::replication::{
     LeaderLogNode as _, ReadRounds, Round, ServingNode as _, StandingNode as _, spend_forwarded,
 };

@@ -5,6 +5,7 @@ use core::time::Duration;
 
 use synod_core::machine::Backoff;
 use synod_core::replicated_log::LogPosition;
+// `Identified` provides `abstains` and `linked`. `StandingNode` provides `inviter`.
 use synod_core::replication::{Identified as _, StandingNode as _};
 use synod_core::{Instant, LogIndex, NodeId};
 

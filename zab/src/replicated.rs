@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use synod_core::machine::Ticket;
 use synod_core::replicated_log::{Entry, LogEvent, PeerStatus, SnapshotMeta, StorageLimit};
+// `ReplicaNode` provides `reported_by`. `StandingNode` provides `distrust_storage`.
 use synod_core::replication::{ReplicaNode as _, StandingNode as _, limit_replica};
 use synod_core::{
     Change, Instant, LogIndex, NodeId, ReadLevel, Refusal, Rejected, ReplicatedLog, Role as Part,

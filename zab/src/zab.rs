@@ -6,6 +6,8 @@ use synod_core::machine::{
     ClusterKey, Envelope, Link, LinkId, LoadId, Output, OutputSink, Ticket, Wake, WriteId,
 };
 use synod_core::replicated_log::{LogCommand, LogLoad, LogLoaded, LogRecord, Restored};
+// `Identified` provides `linked`. `ReplicaNode` provides `assign_storages`, `report_applied` and
+// `write_state`. `StandingNode` provides `review_standing` and `standing_relinked`.
 use synod_core::replication::{
     Identified as _, ReplicaMessage, ReplicaNode as _, RoleDemand, StandingNode as _, StoredState,
     drain_replica,
@@ -205,6 +207,8 @@ impl Zab {
             (None, Role::Leading(leader)) => check_epoch(leader, &mut self.node),
             // A follower that still receives the history counts no votes.
             (None, _) | (Some(RoleDemand::Reelect(_)), Role::Following(_)) => {}
+            // A copy may have forgotten an epoch that it has accepted, so it rejoins only in a
+            // later one. A leader obtains that epoch through an election.
             (Some(RoleDemand::Withdraw(why) | RoleDemand::Reelect(why)), _) => {
                 self.become_looking(why);
             }
@@ -293,6 +297,7 @@ impl Zab {
     #[inline(never)]
     fn flush(&mut self) {
         let heartbeat = self.node.config.timing.heartbeat;
+        // The review can end a role, so it comes before anything is sent for that role.
         self.review_standing();
         self.node.report_applied(heartbeat, |node, applied| {
             node.replica_message(ReplicaMessage::Applied(applied))
@@ -323,6 +328,7 @@ impl Zab {
         } else {
             self.reset_failures();
         }
+        // Delivery comes last, because the notes may have advanced the commit index.
         self.node.replica.deliver(|_| None);
     }
 

@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 
 use synod_core::machine::Ticket;
 use synod_core::replicated_log::{Entries, Entry};
+// `ServingNode` provides `refuse_read`. `StandingNode` provides `take_check`.
 use synod_core::replication::{
     ForwardRefusal, LocalLog as _, ReadRounds, Round, ServingNode as _, StandingNode as _,
 };

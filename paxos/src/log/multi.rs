@@ -7,6 +7,7 @@ use synod_core::machine::{
     ClusterKey, Envelope, Link, LinkId, LoadId, Output, OutputSink, Ticket, Wake, WriteId,
 };
 use synod_core::replicated_log::{LogCommand, LogLoad, LogLoaded, LogRecord, Restored};
+// `ReplicaNode` provides `report_applied`. `StandingNode` provides `standing_relinked`.
 use synod_core::replication::{ReplicaMessage, ReplicaNode as _, StandingNode as _, drain_replica};
 use synod_core::{Instant, Machine, NodeId, Refusal, Rejected};
 
@@ -184,6 +185,7 @@ impl MultiPaxos {
     #[inline(never)]
     fn flush(&mut self) {
         let heartbeat = self.node.config.timing.heartbeat;
+        // The review can end a role, so it comes before anything is sent for that role.
         self.review_standing();
         self.node.report_applied(heartbeat, |node, applied| {
             node.replica_message(ReplicaMessage::Applied(applied))
@@ -235,6 +237,7 @@ impl MultiPaxos {
             }
             Role::Candidate(_) => {}
         }
+        // Delivery comes last, because the steps above may have chosen further slots.
         delivery::deliver(node);
     }
 

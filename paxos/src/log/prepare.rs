@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 
 use synod_core::machine::LoadId;
 use synod_core::replicated_log::{Entries, Entry, LogLoaded};
+// `Identified` provides `linked`. `IdentityRules` provides `can_elect`.
 use synod_core::replication::{Identified as _, IdentityRules as _, has_room_to_catch_up};
 use synod_core::{LogIndex, NodeId};
 use synod_quorum::{NodeSet, Tally, Verdict};

@@ -8,6 +8,7 @@ use synod_core::replicated_log::{
     Entry, LogConfig, LogEvent, LogRecord, PeerStatus, Restored, SessionToken, SnapshotMeta,
     StorageLimit,
 };
+// `ReplicaNode` provides `reported_by`. `StandingNode` provides `distrust_storage`.
 use synod_core::replication::{LocalLog as _, ReplicaNode as _, StandingNode as _, limit_replica};
 use synod_core::{
     Change, Instant, LogIndex, NodeId, ReadLevel, Refusal, Rejected, ReplicatedLog, Role as Part,

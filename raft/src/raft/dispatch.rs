@@ -6,6 +6,9 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use synod_core::NodeId;
 use synod_core::machine::{StorageId, Ticket, TicketRange};
+// `Identified` provides `identity_mut`, `on_introduction` and `on_stranger`. `ReplicaNode` provides
+// `admits`. `ServingNode` provides `refuse_read`. `StandingNode` provides `note_acknowledged`,
+// `on_standing` and `stop_for_loss`.
 use synod_core::replication::{
     Decoded, Identified as _, ReplicaMessage, ReplicaNode as _, ServingNode as _, StandingNode as _,
 };
@@ -24,6 +27,9 @@ impl Raft {
     #[inline(always)]
     pub(super) fn receive(&mut self, from: NodeId, message: Message) {
         let (generation, term) = (message.generation, message.term);
+        // The two guards must accept no more than `Content::is_plausible` does. A message that
+        // fails them takes the general path, which handles other terms and drops impossible
+        // numbers.
         let is_current = term == self.node.term && term.0 <= LIMIT;
         match message.body {
             Body::Append(append) if is_current && append.is_plausible(term) => {
@@ -57,6 +63,9 @@ impl Raft {
     }
 
     /// Returns whether a message counts that `from` has sent from the storage `generation`.
+    ///
+    /// This check precedes the rules for terms. A node with a lost disk, or one of another cluster,
+    /// could otherwise depose the leader with a later term.
     #[inline(always)]
     fn admits(&mut self, from: NodeId, generation: StorageId, is_answered: bool) -> bool {
         let refusal =
@@ -303,6 +312,8 @@ impl Raft {
     fn on_appended(&mut self, from: NodeId, matched: synod_core::LogIndex, round: Round) {
         match &mut self.role {
             Role::Leader(leader) => {
+                // If the peer returns without these entries, this record shows it to be an older
+                // copy.
                 self.node.note_acknowledged(from, matched);
                 leader.on_appended(&mut self.node, from, matched, round);
             }
@@ -440,6 +451,7 @@ impl Raft {
             }
             ReplicaMessage::Standing(commands) => {
                 self.node.on_standing(from, &commands);
+                // At once: a candidate may have to give up before it counts the next vote.
                 self.review_standing();
                 self.reset_replaced_peer();
             }
@@ -447,6 +459,9 @@ impl Raft {
     }
 
     /// Forgets the progress of a peer that has another storage, or an older copy.
+    ///
+    /// Raft assumes that an acknowledged entry stays, so `matched` never falls (figure 2). The
+    /// leader would go on counting entries that the peer no longer has.
     #[inline(always)]
     fn reset_replaced_peer(&mut self) {
         if let Some(peer) = self.node.identity_mut().take_replaced()

@@ -62,6 +62,7 @@ impl Machine for Raft {
         node.standing_relinked(peer, matches!(link, Link::Up(_)));
         self.wake();
         if self.node.replica.leader == Some(peer) {
+            // The requests or their answers may have been lost with the old link.
             self.node.replica.abandon_forwards();
         }
         let node = &mut self.node;

@@ -1,6 +1,7 @@
 //! The timers of a node, and the transitions that they cause.
 
 use synod_core::machine::Wake;
+// `Identified` provides `abstains`. `StandingNode` provides `renewal`.
 use synod_core::replication::{Identified as _, StandingNode as _};
 
 use super::{Raft, Role};

@@ -2,6 +2,7 @@
 //! The rules by which it gives up the epoch are here, too.
 
 use synod_core::replicated_log::Entry;
+// `ReplicaNode` provides `is_outpaced`. `StandingNode` provides `take_check`.
 use synod_core::replication::{DiskWatch, ReplicaNode as _, StandingNode as _};
 use synod_core::{Instant, LogIndex, NodeId, Role};
 

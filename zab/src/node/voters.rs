@@ -1,6 +1,7 @@
 //! The voters that decide, and the commit index. Both change together when a configuration is committed.
 
 use synod_core::replicated_log::LogPosition;
+// `Identified` provides `forget_removed`. `ReplicaNode` provides `write_state`.
 use synod_core::replication::{Identified as _, ReplicaNode as _};
 use synod_core::{LogIndex, NodeId, Refusal};
 use synod_quorum::RaftQuorums;

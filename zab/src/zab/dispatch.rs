@@ -3,6 +3,8 @@
 use alloc::vec::Vec;
 
 use synod_core::machine::TicketRange;
+// `Identified` provides `abstains`, `on_introduction` and `on_stranger`. `ReplicaNode` provides
+// `admits` and `show_life`. `StandingNode` provides `on_standing`.
 use synod_core::replication::{
     Decoded, Identified as _, ReplicaMessage, ReplicaNode as _, Round, StandingNode as _,
 };
@@ -36,6 +38,8 @@ impl Zab {
         let is_answered = !matches!(content, Content::WrongStorage { .. });
         let refusal =
             |node: &Node, known| is_answered.then(|| node.message(Content::WrongStorage { known }));
+        // A node with a lost disk has forgotten its epochs and its history. If it counted, a quorum
+        // could establish a leader that lacks committed entries.
         if !self.node.admits(from, generation, refusal) {
             return;
         }
@@ -147,6 +151,7 @@ impl Zab {
             }
             ReplicaMessage::Standing(commands) => {
                 self.node.on_standing(from, &commands);
+                // At once: an election may have to begin again before it counts the next vote.
                 self.review_standing();
             }
         }
@@ -436,6 +441,8 @@ impl Zab {
                     node.replica.log.persisted(index);
                     node.replica.pipeline.persisted();
                 }
+                // The entries are durable under any leader. But they are acknowledged only in the
+                // session that has sent them, because the log of the next leader may differ.
                 if let Role::Following(follower) = role
                     && ack == Some(follower.session)
                 {

@@ -5,6 +5,8 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use synod_core::machine::{Ticket, TicketRange};
 use synod_core::replicated_log::{Entries, SnapshotId};
+// `Identified` provides `abstains`, `identity_mut` and `on_stranger`. `ServingNode` provides
+// `refuse_read`. `StandingNode` provides `note_acknowledged`.
 use synod_core::replication::{
     ForwardOutcome, ForwardRefusal, Identified as _, LocalLog as _, Round, ServingNode as _,
     StandingNode as _,
@@ -145,6 +147,8 @@ impl MultiPaxos {
     }
 
     /// Forgets the acknowledgements of a peer that has another storage, or an older copy.
+    ///
+    /// The leader would otherwise go on counting votes that the peer no longer has.
     #[inline]
     pub(super) fn restart_replaced_peer(&mut self) {
         if let Some(peer) = self.node.identity_mut().take_replaced()
@@ -274,6 +278,8 @@ impl MultiPaxos {
     ) {
         match &mut self.role {
             Role::Leader(leader) if ballot == leader.ballot => {
+                // If the peer returns without these votes, this record shows it to be an older
+                // copy.
                 self.node.note_acknowledged(from, held.through());
                 if leader.on_accepted(&mut self.node, from, held, round) {
                     self.election.is_busy(from);

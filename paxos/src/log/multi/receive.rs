@@ -2,6 +2,8 @@
 //! epoch.
 
 use synod_core::NodeId;
+// `Identified` provides `on_introduction`. `ReplicaNode` provides `admits`. `StandingNode` provides
+// `on_standing`.
 use synod_core::replication::{
     Decoded, Identified as _, ReplicaMessage, ReplicaNode as _, StandingNode as _,
 };
@@ -39,6 +41,9 @@ pub(super) fn receive(multi: &mut MultiPaxos, from: NodeId, message: Message) {
     );
     let refusal =
         |node: &Node, known| is_answered.then(|| node.message(Content::WrongStorage { known }));
+    // This check precedes the rules for epochs and ballots. Phase 1 finds a chosen value only if
+    // each acceptor remembers its votes (Paxos Made Simple §2.5), so the promise of an acceptor
+    // with a lost disk must not count.
     if !multi.node.admits(from, generation, refusal) {
         return;
     }
@@ -94,6 +99,7 @@ fn on_replica_message(multi: &mut MultiPaxos, from: NodeId, message: ReplicaMess
         ReplicaMessage::Applied(index) => multi.node.replica.reports.record(from, index),
         ReplicaMessage::Standing(commands) => {
             multi.node.on_standing(from, &commands);
+            // At once: a candidate may have to give up before it counts the next promise.
             multi.review_standing();
             multi.restart_replaced_peer();
         }

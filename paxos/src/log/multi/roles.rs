@@ -3,6 +3,8 @@
 use alloc::boxed::Box;
 
 use synod_core::replicated_log::Entry;
+// `Identified` provides `abstains` and `agree_on_cluster`. `ReplicaNode` provides `is_outpaced`.
+// `StandingNode` provides `review_standing`.
 use synod_core::replication::{
     Identified as _, LocalLog as _, ReplicaNode as _, RoleDemand, StandingNode as _,
 };
@@ -136,6 +138,8 @@ impl MultiPaxos {
         match (self.node.review_standing(heartbeat), &mut self.role) {
             (None, Role::Leader(leader)) => leader.check_ballot(&mut self.node),
             (None, _) => {}
+            // The copy may have forgotten a promise, so it rejoins only in a higher ballot. Phase 1
+            // of that ballot, without the copy, finds every chosen value (Paxos Made Simple §2.2).
             (Some(RoleDemand::Reelect(why)), Role::Leader(_)) => self.take_over(why),
             (Some(RoleDemand::Withdraw(why) | RoleDemand::Reelect(why)), _) => {
                 self.become_follower(None, why);

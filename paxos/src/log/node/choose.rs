@@ -5,6 +5,8 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use synod_core::replicated_log::{Entry, LogEvent, LogRecord};
+// `Identified` provides `forget_removed`. `ReplicaNode` provides `assign_storages` and
+// `write_state`.
 use synod_core::replication::{Identified as _, ReplicaNode as _};
 use synod_core::{Decode, LogIndex, NodeId};
 
