@@ -1,4 +1,6 @@
-#![doc = include_str!("../README.md")]
+// A program in the README needs `synod-redis`, which depends on this crate. The package could not
+// build it, so `examples/job/tests/readmes/lib.rs` tests the README.
+#![cfg_attr(not(doctest), doc = include_str!("../README.md"))]
 //!
 //! # Where to start
 //!

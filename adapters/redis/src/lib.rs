@@ -31,8 +31,3 @@ pub use error::{CommandError, InvalidSetting};
 #[cfg(feature = "limit")]
 pub use limit::RedisLimits;
 pub use lock::{LockSettings, RedLock, RedisLocks};
-
-// Tests the programs of `adapters/README.md`. Only doctests read that file: it is not packaged.
-#[cfg(doctest)]
-#[doc = include_str!("../../README.md")]
-struct AdaptersReadme;
