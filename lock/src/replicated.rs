@@ -31,7 +31,7 @@ mod backend;
 mod codec;
 mod machine;
 #[cfg(test)]
-#[cfg(feature = "std")]
+#[cfg(feature = "tokio")]
 mod tests;
 #[cfg(feature = "std")]
 mod ticker;

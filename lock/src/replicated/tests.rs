@@ -10,7 +10,6 @@ use alloc::vec::Vec;
 use core::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use core::time::Duration;
 use std::sync::Mutex;
-use synod_testkit::texts::assert_fails;
 
 use bytes::Bytes;
 use futures::FutureExt as _;
@@ -258,7 +257,8 @@ fn limits_refuse_new_leases_only() {
         (acquire("a", owner(2, 0), TTL), "1 holders and waiters"),
         (acquire("b", holder, TTL), "1 holders and waiters"),
     ] {
-        assert_fails(log.execute(request), rule);
+        let error = log.execute(request).expect_err(rule).to_string();
+        assert!(error.contains(rule), "{error:?} should say {rule:?}");
     }
     assert_eq!(log.execute(acquire("a", holder, TTL)), Ok(granted));
     log.execute(release(holder)).unwrap();

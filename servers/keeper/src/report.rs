@@ -200,16 +200,21 @@ async fn check_directory(shared: &Shared, server: &Server) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use synod_testkit::capture::Capture;
-
     use super::*;
 
     #[test]
     fn the_reason_for_a_wait_is_repeated_once_a_minute() {
-        let (capture, mut delay) = (Capture::start(), Delay::default());
+        let log = tempfile::NamedTempFile::new().unwrap();
+        let subscriber = tracing_subscriber::fmt().with_writer(log.reopen().unwrap());
+        // With a subscriber for one thread, another test could make `tracing` disable the line.
+        tracing::subscriber::set_global_default(subscriber.finish()).unwrap();
+
+        let mut delay = Delay::default();
         for (why, second) in [("a", 0), ("a", 10), ("b", 20), ("b", 70), ("b", 80)] {
             delay.announce(why.into(), Instant::START + Duration::from_secs(second));
         }
-        assert_eq!(capture.count("does not serve clients yet"), 3);
+        let lines = std::fs::read_to_string(&log).unwrap();
+        assert_eq!(lines.matches("does not serve clients yet: a\n").count(), 1);
+        assert_eq!(lines.matches("does not serve clients yet: b\n").count(), 2);
     }
 }

@@ -11,6 +11,8 @@
 //! A failure is reduced to the steps that it needs. `SYNOD_SEED` repeats it, `SYNOD_TRACE` sets the
 //! lines of its trace, and `SYNOD_MESSAGES=1` adds the messages of the logs.
 
+#![cfg(all(feature = "limit", feature = "lock", feature = "test"))]
+
 mod dialler;
 mod disk;
 mod history;
@@ -23,11 +25,11 @@ mod rows;
 mod rules;
 mod run;
 mod schedule;
+mod seeds;
 mod services;
 mod world;
 
 use synod_sim::Summary;
-use synod_testkit::seeds;
 
 use log::Consensus;
 use schedule::Script;

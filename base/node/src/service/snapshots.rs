@@ -371,6 +371,8 @@ impl Storing {
 
 #[cfg(test)]
 mod tests {
+    use synod_core::replicated_log::SnapshotId;
+
     use super::*;
 
     fn snapshots() -> Snapshots {
@@ -441,7 +443,10 @@ mod tests {
             let chunk = Bytes::from(vec![0; CHUNK]);
             let endless = core::iter::repeat_with(move || Ok(chunk.clone()));
             let meta = SnapshotMeta {
-                id: synod_testkit::records::snapshot_id(1, 1),
+                id: SnapshotId {
+                    origin: synod_core::machine::StorageId(1),
+                    index: LogIndex(1),
+                },
                 stamp: synod_core::replicated_log::Stamp::START,
                 config: Bytes::new(),
                 size: 0,

@@ -138,7 +138,7 @@ mod tests {
 
     use synod_core::LogIndex;
     use synod_core::replicated_log::{
-        Entries, Entry, LogDisposition, LogRecord, SnapshotMeta, SnapshotSource, Stamp,
+        Entries, Entry, LogDisposition, LogRecord, SnapshotId, SnapshotMeta, SnapshotSource, Stamp,
     };
 
     use super::*;
@@ -157,7 +157,10 @@ mod tests {
             engine.write([put].into_iter().collect()).unwrap();
         }
         let meta = SnapshotMeta {
-            id: synod_testkit::records::snapshot_id(1, 1),
+            id: SnapshotId {
+                origin: synod_core::machine::StorageId(1),
+                index: LogIndex(1),
+            },
             stamp: Stamp::of(1),
             config: bytes::Bytes::new(),
             size: bytes.len() as u64,

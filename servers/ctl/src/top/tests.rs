@@ -4,12 +4,17 @@ use ratatui::Terminal;
 use ratatui::backend::TestBackend;
 use synod::core::{LogIndex, NodeId};
 use synod::{NodeDetails, NodeStatus};
-use synod_testkit::texts::assert_says;
 
 use super::dashboard::Dashboard;
 use super::draw::plain;
 use crate::poll::Poll;
 use crate::report::{Report, Reports};
+
+#[track_caller]
+fn assert_says(text: impl ToString, part: &str) {
+    let text = text.to_string();
+    assert!(text.contains(part), "{text:?} should say {part:?}");
+}
 
 /// Makes a value of a non-exhaustive struct, with the defaults in all other fields.
 macro_rules! with {

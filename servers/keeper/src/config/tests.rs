@@ -1,7 +1,6 @@
 use std::fs;
 use std::path::MAIN_SEPARATOR;
 
-use synod_testkit::texts::assert_says;
 use tempfile::TempDir;
 
 use super::*;
@@ -47,7 +46,9 @@ fn with(lines: &str) -> Result<Config, String> {
 #[track_caller]
 fn assert_error(result: Result<Config, String>, parts: &[&str]) {
     let error = result.unwrap_err();
-    parts.iter().for_each(|part| assert_says(&error, part));
+    for part in parts {
+        assert!(error.contains(part), "{error:?} should say {part:?}");
+    }
 }
 
 #[track_caller]

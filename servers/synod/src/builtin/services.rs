@@ -169,9 +169,8 @@ impl Services {
 }
 
 #[cfg(test)]
+#[cfg(all(feature = "limit", feature = "lock"))]
 mod tests {
-    use synod_testkit::formats::hex;
-
     use super::*;
 
     #[test]
@@ -194,7 +193,7 @@ mod tests {
             03 2f000000 0182a77265636f72647381ae73796e6f642f726573746f72656492cd1f40c4080800000000000000
                         a5627974657356";
         assert_eq!(
-            hex(&checkpoint),
+            format!("{checkpoint:x}"),
             String::from_iter(golden.split_whitespace())
         );
 

@@ -176,14 +176,15 @@ fn export(freeze: impl FnOnce() -> Result<Chunks>, mut take: impl FnMut(Bytes)) 
 #[cfg(test)]
 mod tests {
     use synod_core::session::SessionCommand;
-    use synod_testkit::formats::{self, hex};
 
     use super::*;
 
     const CLUSTER: ClusterId = ClusterId(7);
 
     fn unhex(text: &str) -> Bytes {
-        formats::unhex(&String::from_iter(text.split_whitespace()))
+        let text = String::from_iter(text.split_whitespace());
+        let byte = |at| u8::from_str_radix(&text[at..at + 2], 16).unwrap();
+        (0..text.len()).step_by(2).map(byte).collect()
     }
 
     /// Returns a version, a timer, an item of the feed, and a session with a response.
@@ -246,7 +247,7 @@ mod tests {
         let written = freeze(&records, Bytes::new(), &sessions)
             .collect_bytes()
             .unwrap();
-        assert_eq!(hex(&written), hex(&golden));
+        assert_eq!(format!("{written:x}"), format!("{golden:x}"));
 
         let with_data = Bytes::from([&golden[..], b"data"].concat());
         let (read, table, data) = thaw(with_data.into()).unwrap();

@@ -1,7 +1,5 @@
 //! Schedules that have broken a rule, and the planted bugs that they must find.
 
-use synod_testkit::seeds;
-
 use super::kernel::NO_OLD_ENTRY;
 use super::log::Consensus;
 use super::rules;
@@ -14,6 +12,7 @@ use super::schedule::Fault::{
 use super::schedule::Naming::{self, Numbers, ReplaceLost};
 use super::schedule::Target::{Follower, Leader, Node};
 use super::schedule::{Place, Script};
+use super::seeds;
 use crate::membership::Bug;
 
 /// Two of three nodes are copied while they wait for the third.

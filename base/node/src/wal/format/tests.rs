@@ -1,8 +1,10 @@
 //! Golden bytes of what lies on disk.
 
-use synod_testkit::formats::hex;
-
 use super::*;
+
+fn hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+}
 
 fn checkpoint() -> Checkpoint {
     let id = SnapshotId {

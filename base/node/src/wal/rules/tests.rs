@@ -2,16 +2,18 @@
 
 use bytes::Bytes;
 use synod_core::LogIndex;
-use synod_core::machine::Rng;
+use synod_core::machine::{Rng, StorageId};
 use synod_core::replicated_log::LogDisposition::{Keep, Replace};
 use synod_core::replicated_log::SnapshotSource::{Received, Taken};
 use synod_core::replicated_log::{Entries, Entry, MemoryLog, SnapshotId, Stamp};
-use synod_testkit::records::snapshot_id;
 
 use super::*;
 
 fn id(rng: &mut Rng) -> SnapshotId {
-    snapshot_id(1, rng.below(4))
+    SnapshotId {
+        origin: StorageId(1),
+        index: LogIndex(rng.below(4)),
+    }
 }
 
 /// Any record with a few indexes, stamps and lengths, valid or not.

@@ -1,5 +1,3 @@
-use synod_testkit::texts::assert_fails;
-
 use super::*;
 
 const JAAS: &str = "java.security.auth.login.config=DIR/jaas";
@@ -84,9 +82,9 @@ fn incomplete_security_is_refused() {
     site.write("k.pem", "-----BEGIN ENCRYPTED PRIVATE KEY-----");
     let secure = "secureClientPort=2281\nssl.clientAuth=none\nssl";
     let refuses = |lines: &str, part| {
-        assert_fails(
+        assert_error(
             site.load(&format!("dataDir=DIR\nclientPort=1\n{lines}")),
-            part,
+            &[part],
         );
     };
     let keytool = r#"keytool -importkeystore -srckeystore "k.jks" -destkeystore "k.jks.p12""#;
