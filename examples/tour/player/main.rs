@@ -38,14 +38,16 @@ const ALGORITHMS: Algorithms = &[
     ("lock", Stage::<lock::Locks>::open),
 ];
 
-const USAGE: &str = "usage: cargo run -p synod-tour -- [NAME | FILE]
-Plays a schedule, such as raft/figure_8, or a file of your own. Without one, lists all.";
+const USAGE: &str = "usage: cargo run -p synod-tour -- [NAME | FILE | --into DIRECTORY]
+Plays a schedule, such as raft/figure_8, or a file of your own. Without one, lists all.
+With --into, writes the pages of all to that directory instead of target/tour.";
 
 fn main() {
     // The runner reports a broken invariant with the line of the schedule.
     std::panic::set_hook(Box::new(|_| {}));
     let done = match &Vec::from_iter(std::env::args().skip(1))[..] {
-        [] => write_index(),
+        [] => write_index(&pages()),
+        [flag, directory] if flag == "--into" => write_index(directory.as_ref()),
         [flag] if flag == "--help" || flag == "-h" => return println!("{USAGE}"),
         [name] if schedules().contains(name) => play(name, &path_of(name)),
         [file] => {
@@ -70,7 +72,7 @@ fn play(name: &str, file: &Path) -> Done {
         return Err(format!("{path} has no command, such as `start raft A B C`"));
     }
 
-    let page = write(name, &page::trace(name, &lines).html())?;
+    let page = write(&pages(), name, &page::trace(name, &lines).html())?;
     println!("Played {path}\nOpen {page}");
     let failures = lines.iter().filter_map(|line| line.surprise(&path));
     failures
@@ -78,7 +80,7 @@ fn play(name: &str, file: &Path) -> Done {
         .map_or(Ok(()), Err)
 }
 
-fn write_index() -> Done {
+fn write_index(directory: &Path) -> Done {
     let mut list = String::new();
     let mut group = String::new();
     for name in schedules() {
@@ -88,19 +90,19 @@ fn write_index() -> Done {
         }
         let text = read(&name);
         let lines = transcript::play(ALGORITHMS, &text);
-        write(&name, &page::trace(&name, &lines).html())?;
+        write(directory, &name, &page::trace(&name, &lines).html())?;
         let about = escape(&page::paragraph(&lines));
         list += &format!("<p><a href=\"{name}.html\">{name}</a><br>{about}</p>\n");
         println!("{name}");
     }
     let index = format!(include_str!("index.html"), list = list);
-    println!("\n{USAGE}\nOpen {}", write("index", &index)?);
+    println!("\n{USAGE}\nOpen {}", write(directory, "index", &index)?);
     Ok(())
 }
 
 /// Writes a page, and returns its address.
-fn write(name: &str, html: &str) -> Result<String, String> {
-    let path = root().join(format!("target/tour/{name}.html"));
+fn write(directory: &Path, name: &str, html: &str) -> Result<String, String> {
+    let path = directory.join(format!("{name}.html"));
     save(&path, html).map_err(|why| format!("cannot write {}: {why}", path.display()))?;
     Ok(format!("file://{}", path.display()))
 }
@@ -137,6 +139,10 @@ fn decode(bytes: &[u8]) -> String {
 
 fn path_of(name: &str) -> PathBuf {
     root().join(format!("examples/tour/schedules/{name}.txt"))
+}
+
+fn pages() -> PathBuf {
+    root().join("target/tour")
 }
 
 fn root() -> &'static Path {
