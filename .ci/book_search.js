@@ -1,0 +1,29 @@
+// Adjusts the search of mdBook, which gives all pages the same weight and finds only the beginnings of words.
+
+// "Restoring a backup" is also a heading on the pages of synod-keeper and of numbered nodes. The page
+// for most readers must come first, so the pages that match here get a part of their score.
+const WEIGHTS = [
+  [/CHANGELOG|^reference|^results\/|^operating\/numbered/, 0.5],
+  [/^internals\/|^operating\/keeper/, 0.7],
+  [/^repository\//, 0.85],
+];
+
+const unweighted = elasticlunr.Index.prototype.search;
+elasticlunr.Index.prototype.search = function (words, options) {
+  const tokens = elasticlunr.tokenizer(words).flatMap((word) => tokensFor(word, this));
+  const results = unweighted.call(this, tokens.join(" "), options);
+  for (const result of results) {
+    const page = window.search.doc_urls[result.ref];
+    result.score *= WEIGHTS.find(([pattern]) => pattern.test(page))?.[1] ?? 1;
+  }
+  return results.sort((a, b) => b.score - a.score);
+};
+
+// The index has `RestoreOptions::index_gap` as one token. If no token begins with a word, such as
+// `index_gap`, this returns the tokens that contain it after a sign.
+function tokensFor(word, { pipeline, index: { body } }) {
+  const [stem] = pipeline.run([word]);
+  if (!stem || body.expandToken(stem).length > 0) return [word];
+  const all = [..."abcdefghijklmnopqrstuvwxyz"].flatMap((letter) => body.expandToken(letter));
+  return [word, ...all.filter((token) => token.split(/\W+/).some((part) => part.startsWith(stem))).slice(0, 10)];
+}
