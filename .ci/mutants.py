@@ -65,7 +65,7 @@ class Tree:
         files = run("git", "ls-files", "-z", stdout=subprocess.PIPE, check=True).stdout
         ours = re.compile(f"{crate}/src/.*[.]rs")
         self.sources = list(filter(ours.fullmatch, files.split("\0")))
-        for file in set(files.split("\0")) - {"", *self.sources}:
+        for file in filter(os.path.isfile, set(files.split("\0")) - {"", *self.sources}):
             with open(file, "rb") as source:
                 self.put(file, source.read())
 

@@ -170,7 +170,7 @@ def settings(manifest: Path, root: Path) -> dict[str, object]:
     # Today's library replaces a published one, with its dependencies.
     kinds = ["dev-dependencies", "dependencies"] if package.get("publish") is False else ["dev-dependencies"]
     dependencies = {
-        f"{system} {kind} {name}": entry
+        f"{system} {kind} {name}": without_source(name, entry)
         for system, parts in {"": tables, **tables.get("target", {})}.items()
         for kind in kinds
         for name, entry in parts.get(kind, {}).items()
@@ -183,6 +183,13 @@ def settings(manifest: Path, root: Path) -> dict[str, object]:
         "ours": {key: entry for key, entry in dependencies.items() if " synod" in key},
         **dependencies,
     }
+
+
+def without_source(name: str, entry: object) -> object:
+    """Removes the key that says where a crate of ours is. A path and the workspace name the same crate."""
+    if name.startswith("synod") and isinstance(entry, dict):
+        return {key: value for key, value in entry.items() if key not in ("path", "workspace")}
+    return entry
 
 
 def code(file: Path) -> str:

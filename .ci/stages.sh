@@ -144,7 +144,7 @@ stage_scripts() {
     shellcheck --external-sources .ci/run "${shell[@]}"
     python3 -m unittest discover .ci
     actionlint
-    biome ci --error-on-warnings --indent-style=space --line-width=120 base/sim/src/trace/page.{js,css}
+    biome ci --error-on-warnings --indent-style=space --line-width=120 base/sim/src/trace/page.{js,css} .ci/*.{js,css}
     CONDA_PREFIX=$work/linters tsc --noEmit --allowJs --checkJs --strict --skipLibCheck --target es2023 \
         --moduleDetection force base/sim/src/trace/page.js
 }
@@ -160,11 +160,25 @@ clippy_all() {
 
 # As docs.rs builds it. The marks of features are unstable, so rustdoc alone is allowed to use them.
 stage_doc() {
-    local programs
+    local programs page
     mapfile -t programs < <(packages documented)
     # With an example, foreign crates have the features of the tests, and clippy has checked them.
-    RUSTDOC=$PWD/.ci/rustdoc.sh RUSTDOCFLAGS='--cfg docsrs -D warnings' cargo doc --workspace --no-deps --all-features \
+    # Another profile gives `synod` a run of its build script that no other stage shares, so the variable rebuilds nothing there.
+    SYNOD_WATCH_MANUAL=1 RUSTDOC=$PWD/.ci/rustdoc.sh RUSTDOCFLAGS='--cfg docsrs -D warnings' \
+        cargo doc --workspace --no-deps --all-features --config profile.dev.package.synod.debug=false \
         --lib "${programs[@]/#/--bin=}" --example outage
+    # Each page of the manual is a module of `synod`.
+    for page in $(cd docs && find . -name '*.md' | sed 's/\.md$//; s/README$//; s/-/_/g'); do
+        ls "$CARGO_TARGET_DIR/doc/synod/manual/$page/index.html" >/dev/null
+    done
+}
+
+# The manual as a site: its links, and its search and viewer in a browser.
+stage_book() {
+    has_browser || apt_install chromium
+    # After the stage `doc`, this builds nothing.
+    stage_doc
+    python3 .ci/book.py check --rustdoc "$CARGO_TARGET_DIR/doc"
 }
 
 # Today's public interface contains that of the newest release, which contains those of the earlier ones.
@@ -187,11 +201,29 @@ stage_no_std() {
     }
 }
 
-# What would go to the registry. The stage `quickstart` builds these packages.
+# What would go to the registry: no package names a file or a crate that it lacks. The stages `quickstart` and `packaged`
+# build these packages.
 stage_package() {
     local names
     mapfile -t names < <(packages published)
     CARGO_TARGET_DIR=$work/unverified cargo package --locked --allow-dirty --no-verify "${names[@]/#/--package=}"
+    python3 .ci/packaged.py read "$work/unverified/package"
+}
+
+# The licences and the sources of the dependencies, and the crates that deny.toml bans.
+stage_deny() {
+    deny licenses sources bans
+}
+
+# No dependency has a known vulnerability or was yanked. This needs the network, and its verdict changes without a commit,
+# so only the workflow runs it.
+stage_advisories() {
+    deny advisories
+}
+
+deny() {
+    [ -d "$work/deny" ] || micromamba create -qy -p "$work/deny" -c conda-forge 'cargo-deny=0.19'
+    "$work/deny/bin/cargo-deny" --locked check "$@"
 }
 
 # The figures of the documents are those of docs/results/figures.json.
@@ -428,6 +460,15 @@ stage_quickstart() {
     for source in "$work/package/package" git; do
         python3 .ci/quickstart.py "$work/from-${source##*/}" "$source"
     done
+}
+
+# A publication without its uploads. Then each package passes its own tests, outside of this repository.
+stage_packaged() {
+    stage_package
+    # In a directory of its own, as in the stage `quickstart`.
+    local -x CARGO_TARGET_DIR=$work/packaged
+    cargo publish --workspace --dry-run --locked --allow-dirty
+    python3 .ci/packaged.py test "$work/unverified/package" "$work/unpacked"
 }
 
 # The comparisons: their lints, their verification, and the report in a browser.

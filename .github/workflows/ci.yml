@@ -7,6 +7,11 @@ on:
   schedule:
     - cron: "17 2 * * *"
   workflow_dispatch:
+    inputs:
+      publish_book:
+        description: Also publish the manual to GitHub Pages
+        type: boolean
+        default: false
 
 permissions:
   contents: read
@@ -70,3 +75,41 @@ jobs:
       - uses: Swatinem/rust-cache@v2
       - run: cargo run -p synod-kv --no-default-features -- demo
       - run: cargo test --workspace --no-fail-fast
+
+  # A new advisory can fail any commit, so this job is not a part of `bash .ci/run`.
+  advisories:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v4
+      - uses: mamba-org/setup-micromamba@v2
+      - run: rustup toolchain install 1.95 && rustup default 1.95
+      - run: bash .ci/run advisories
+
+  # Publishes the manual: on request, and at each push to the default branch if the repository has the variable
+  # PUBLISH_BOOK with the value `true`. In the settings of the repository, the source of Pages must be "GitHub Actions".
+  pages:
+    if: >-
+      inputs.publish_book ||
+      (vars.PUBLISH_BOOK == 'true' && github.event_name == 'push' && github.ref_name == github.event.repository.default_branch)
+    runs-on: ubuntu-24.04
+    timeout-minutes: 70
+    concurrency: pages
+    permissions:
+      contents: read
+      pages: write
+      id-token: write
+    environment:
+      name: github-pages
+      url: ${{ steps.deploy.outputs.page_url }}
+    steps:
+      - uses: actions/checkout@v4
+      - uses: mamba-org/setup-micromamba@v2
+      - run: rustup toolchain install 1.95 && rustup default 1.95
+      - uses: Swatinem/rust-cache@v2
+      - run: bash .ci/run book
+      - uses: actions/upload-pages-artifact@v3
+        with:
+          path: target/book/site
+      - id: deploy
+        uses: actions/deploy-pages@v4
