@@ -23,9 +23,9 @@ pub fn fill_document(report: &Report, path: &str, text: &str) -> Result<Vec<(Str
         let (marker, rest) = piece.split_once("-->").ok_or_else(unclosed)?;
         let (_, after) = rest.split_once(END).ok_or_else(unclosed)?;
         let block = if let Some(lines) = marker.strip_prefix(" headlines\n") {
-            let (grid, svg) = headlines(report, lines)?;
+            let (text, svg) = headlines(report, lines)?;
             files.push((PLOT.into(), svg));
-            format!("![Ratios of the figures below, with their ranges]({PLOT})\n\n{grid:#}")
+            format!("![Ratios of the figures below, with their ranges]({PLOT})\n\n{text}")
         } else if marker.trim() == "conditions" {
             conditions(report)
         } else {
@@ -122,10 +122,12 @@ fn layout(table: &Table) -> Grid {
     Grid { labels: 1, lines }
 }
 
-/// Returns a table and a plot for lines of `label: selection`, each of which selects one case.
-fn headlines(report: &Report, selections: &str) -> Result<(Grid, String)> {
+/// Returns a table with a list of our losses, and a plot, for lines of `label: selection`. Each
+/// line selects one case.
+fn headlines(report: &Report, selections: &str) -> Result<(String, String)> {
     let mut lines = vec![["work", "unit", "result"].map(String::from).into()];
     let mut bars = Vec::new();
+    let mut losses = String::new();
     for line in selections.lines() {
         let (label, selection) = line.split_once(": ").ok_or("a headline needs a label")?;
         let table = select(report, selection)?;
@@ -137,9 +139,28 @@ fn headlines(report: &Report, selections: &str) -> Result<(Grid, String)> {
         for peer in table.rivals() {
             let name = |row: &Row| format!("{label}: {} against {peer}", row.subject.name);
             bars.extend(table.ratios(peer).map(|(row, ratio)| (name(row), ratio)));
+            if let Some(factor) = lead(&table, peer) {
+                losses += &format!("- {label}: {peer}, by a factor of {}\n", number(factor));
+            }
         }
     }
-    Ok((Grid { labels: 3, lines }, plot::ratios(560, &bars)?))
+
+    let mut text = format!("{:#}", Grid { labels: 3, lines });
+    if !losses.is_empty() {
+        text += &format!("\nA peer is better than synod in these rows:\n\n{losses}");
+    }
+    Ok((text, plot::ratios(560, &bars)?))
+}
+
+/// Returns how many times better the median of `peer` is than ours, if it is better.
+fn lead(table: &Table, peer: &str) -> Option<f64> {
+    let ours = table.rows.iter().find(|row| row.subject.is_ours)?;
+    let quotient = table.best(&ours.case, peer)?.median()? / ours.median()?;
+    let factor = match ours.figures[0].0.more_is_better {
+        true => quotient,
+        false => quotient.recip(),
+    };
+    (factor > 1.0).then_some(factor)
 }
 
 fn conditions(report: &Report) -> String {

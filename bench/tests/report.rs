@@ -75,6 +75,11 @@ fn documents_get_the_selected_figures() {
             "|loss|4.00|1.00|0.125|\n",
         ),
         ("headlines\nx: p/t; cases = win\n", "|x|rate|synod 4,000;"),
+        ("headlines\nx: p/t; cases = win\n", "8,000|\n\n<!-- end"),
+        (
+            "headlines\nx: p/t; cases = loss\n",
+            "rows:\n\n- x: peer, by a factor of 4.00\n\n<!-- end",
+        ),
         ("p/u", "no table `p/u`"),
         ("p/t; cases = tie", "`tie` is not among the cases of p/t"),
     ] {
