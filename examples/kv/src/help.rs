@@ -42,7 +42,7 @@ linearizable. The last line holds the figures. It exits with 0 only if every che
   --encoding NAME  how FILE is written if it is neither UTF-8 nor UTF-16, as windows-1252
   --report FILE    write the figures as JSON
   --keep           keep the directory with the logs
-  --wipe-follower  also delete a follower's disk and start it again: it must notice and stop
+  --wipe-follower  also delete a follower's disk and start it again: it must catch up and vote
   --protocol NAME  raft, multi-paxos, fast-paxos or zab (raft)
 ";
 

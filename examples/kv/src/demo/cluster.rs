@@ -17,6 +17,9 @@ use crate::output::log_line;
 use crate::seed::fresh_seed;
 
 /// The nodes, their addresses and their directory.
+///
+/// The demonstration counts its nodes from 1, and [names](name) them after that number. A `NodeId`
+/// in its maps is this number. The id that a node has in the cluster is random.
 pub(crate) struct Cluster {
     // Dropped first, so that the processes end before their directory is deleted.
     children: Children,
@@ -122,20 +125,17 @@ impl Cluster {
 
     /// Starts a node that is not running.
     pub(crate) fn start(&mut self, node: NodeId) -> Result<(), String> {
-        let failed = |error| format!("cannot start node {}: {error}", node.0);
-        let peers = self
-            .peers
-            .iter()
-            .map(|(id, address)| format!("{}={address}", id.0));
+        let failed = |error| format!("cannot start node {}: {error}", name(node));
         let child = Command::new(std::env::current_exe().map_err(failed)?)
             .args([
                 "serve",
                 "--exit-with-stdin",
+                "--replace-lost",
                 "--protocol",
                 self.protocol.as_str(),
             ])
-            .args(["--id", &node.0.to_string()])
-            .args(["--peers", &peers.collect::<Vec<_>>().join(",")])
+            .args(["--name", &name(node)])
+            .args(["--peers", &named_list(&self.peers)])
             .args(["--client-addr", &self.clients[&node]])
             .args(["--cluster-id", &self.id.to_string()])
             .arg("--data")
@@ -161,30 +161,17 @@ impl Cluster {
         wiped.map_err(|error| format!("cannot delete {}: {error}", disk.display()))
     }
 
-    /// Returns the last log line of a node, if the node has ended by itself.
-    pub(crate) fn last_line(&mut self, node: NodeId) -> Option<String> {
-        let child = self.children.0.get_mut(&node)?;
-        let ended = child.try_wait().ok().flatten()?;
-        self.children.0.remove(&node);
-        let log = std::fs::read_to_string(self.log_of(node)).unwrap_or_default();
-        Some(
-            log.lines()
-                .last()
-                .map_or_else(|| ended.to_string(), String::from),
-        )
-    }
-
     /// Ends all nodes.
     pub(crate) fn stop(&mut self) {
         self.children = Children::default();
     }
 
-    /// Checks that all nodes are running, except for those that were killed and for `may_end`.
-    pub(crate) fn check(&mut self, may_end: Option<NodeId>) -> Result<(), String> {
-        let others = self.children.0.iter_mut();
-        for (node, child) in others.filter(|(node, _)| Some(**node) != may_end) {
+    /// Checks that all nodes are running, except for those that were killed.
+    pub(crate) fn check(&mut self) -> Result<(), String> {
+        for (node, child) in &mut self.children.0 {
             if let Ok(Some(status)) = child.try_wait() {
-                return Err(format!("node {} has ended by itself: {status}", node.0));
+                let node = name(*node);
+                return Err(format!("node {node} has ended by itself: {status}"));
             }
         }
         Ok(())
@@ -200,6 +187,17 @@ impl Cluster {
             }
         }
     }
+}
+
+/// Returns the name of the node with this number.
+pub(super) fn name(node: NodeId) -> String {
+    format!("kv-{}", node.0)
+}
+
+/// Formats addresses as a list of `NAME=HOST:PORT`.
+pub(super) fn named_list(nodes: &Addresses) -> String {
+    let item = |(node, address): (&NodeId, _)| format!("{}={address}", name(*node));
+    Vec::from_iter(nodes.iter().map(item)).join(",")
 }
 
 /// Finds free ports below the range for outgoing connections, so that the port of a node is still

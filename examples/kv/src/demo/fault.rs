@@ -1,12 +1,10 @@
 //! The faults of the demonstration: the leader is killed and started again.
 
-use std::sync::PoisonError;
 use std::time::Duration;
 
-use synod::NodeStatus;
 use synod_core::NodeId;
 
-use super::cluster::Cluster;
+use super::cluster::{Cluster, name};
 use super::load::Shared;
 use super::screen::Screen;
 
@@ -19,8 +17,11 @@ enum Stage {
     /// The killed node is running again since this time.
     Restarted(KilledLeader, Duration),
     CaughtUp,
-    /// This follower is running again with an empty disk, and has not detected that yet.
-    Wiped(NodeId),
+    /// A follower is running again with an empty disk, and does not vote yet.
+    Wiped {
+        node: NodeId,
+        former_id: NodeId,
+    },
     Over,
 }
 
@@ -56,14 +57,6 @@ impl Fault {
         }
     }
 
-    /// Returns the node that must end by itself.
-    pub(crate) const fn wiped(&self) -> Option<NodeId> {
-        match self.stage {
-            Stage::Wiped(node) => Some(node),
-            _ => None,
-        }
-    }
-
     /// Returns whether all faults have happened.
     pub(crate) const fn is_over(&self) -> bool {
         matches!(self.stage, Stage::Over)
@@ -76,7 +69,7 @@ impl Fault {
             Stage::Killed(_) => "no new leader was elected",
             Stage::Elected(..) => "no write was acknowledged under the new leader",
             Stage::Restarted(..) | Stage::CaughtUp => "the node that was killed has not caught up",
-            Stage::Wiped(_) | Stage::Over => "the node that lost its disk has not noticed",
+            Stage::Wiped { .. } | Stage::Over => "the node that lost its disk does not vote again",
         }
     }
 
@@ -88,14 +81,16 @@ impl Fault {
         screen: &mut Screen,
     ) -> Result<(), String> {
         let now = shared.recorder.elapsed();
-        let Some(leader) = shared.views.leader() else {
+        let Some((leading, leader)) = shared.views.leader() else {
             return Ok(());
         };
         match self.stage {
-            Stage::Waiting if now >= self.kill_at => self.kill(&leader, shared, cluster, screen),
+            Stage::Waiting if now >= self.kill_at => {
+                self.kill(leading, leader.era, shared, cluster, screen);
+            }
             Stage::Killed(leader_killed) if leader.era > leader_killed.era => {
                 let took = (now - leader_killed.killed).as_millis();
-                let (node, era) = (leader.node.0, leader.era);
+                let (node, era) = (name(leading), leader.era);
                 screen.tell(&format!(
                     "Node {node} was elected leader in term {era}, {took} ms after the kill"
                 ));
@@ -109,7 +104,7 @@ impl Fault {
             Stage::Restarted(leader_killed, since) => {
                 let back = shared.views.all().remove(&leader_killed.node);
                 if let Some(back) = back.filter(|back| back.applied >= leader.applied) {
-                    let (node, index) = (back.node.0, back.applied.0);
+                    let (node, index) = (name(leader_killed.node), back.applied.0);
                     let took = (now - since).as_millis();
                     screen.tell(&format!(
                         "Node {node} has caught up with entry {index}, {took} ms after its start"
@@ -117,14 +112,16 @@ impl Fault {
                     self.stage = Stage::CaughtUp;
                 }
             }
-            Stage::CaughtUp if self.wipe_follower => self.wipe(&leader, shared, cluster, screen)?,
+            Stage::CaughtUp if self.wipe_follower => self.wipe(leading, shared, cluster, screen)?,
             Stage::CaughtUp => self.stage = Stage::Over,
-            Stage::Wiped(node) => {
-                if let Some(line) = cluster.last_line(node) {
-                    if !line.contains("under a new id") {
-                        return Err(format!("node {} has ended: {line}", node.0));
-                    }
-                    screen.tell(&format!("Node {} has noticed, and stops: {line}", node.0));
+            Stage::Wiped { node, former_id } => {
+                let back = shared.views.all().remove(&node);
+                let votes = |id| leader.voters.contains(&id);
+                if back.is_some_and(|back| votes(back.node)) && !votes(former_id) {
+                    screen.tell(&format!(
+                        "Node {} has caught up under a new id, and votes again",
+                        name(node)
+                    ));
                     self.stage = Stage::Over;
                 }
             }
@@ -136,48 +133,40 @@ impl Fault {
     /// Restarts a follower with an empty disk, so that it has lost its promises.
     fn wipe(
         &mut self,
-        leader: &NodeStatus,
+        leader: NodeId,
         shared: &Shared,
         cluster: &mut Cluster,
         screen: &mut Screen,
     ) -> Result<(), String> {
-        let Some(node) = shared
-            .cluster
-            .keys()
-            .copied()
-            .find(|node| *node != leader.node)
-        else {
+        let mut views = shared.views.all().into_iter();
+        let Some((node, view)) = views.find(|(node, _)| *node != leader) else {
             return Ok(());
         };
         cluster.kill(node);
         cluster.wipe(node)?;
-        let mut retired = shared
-            .retired
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
-        retired.insert(node);
         screen.tell(&format!(
             "Node {}, a follower, is killed and starts again with an empty disk",
-            node.0
+            name(node)
         ));
         cluster.start(node)?;
-        self.stage = Stage::Wiped(node);
+        let former_id = view.node;
+        self.stage = Stage::Wiped { node, former_id };
         Ok(())
     }
 
     fn kill(
         &mut self,
-        leader: &NodeStatus,
+        node: NodeId,
+        era: u64,
         shared: &Shared,
         cluster: &mut Cluster,
         screen: &mut Screen,
     ) {
-        let (node, era) = (leader.node, leader.era);
         let killed = shared.recorder.elapsed();
         cluster.kill(node);
         screen.tell(&format!(
             "SIGKILL to node {}, the leader: the others must notice and elect another",
-            node.0
+            name(node)
         ));
         self.stage = Stage::Killed(KilledLeader { node, era, killed });
     }
@@ -200,7 +189,7 @@ impl Fault {
         cluster.start(leader_killed.node)?;
         screen.tell(&format!(
             "Node {} starts again, from its log",
-            leader_killed.node.0
+            name(leader_killed.node)
         ));
         self.stage = Stage::Restarted(leader_killed, now);
         Ok(())

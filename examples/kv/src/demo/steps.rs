@@ -9,7 +9,7 @@ use synod_sim::linear::Verdict;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-use super::cluster::Cluster;
+use super::cluster::{Cluster, name};
 use super::fault::Fault;
 use super::input::Source;
 use super::load::{Shared, start};
@@ -17,7 +17,7 @@ use super::record::percentile;
 use super::report::{Figures, millis};
 use super::screen::Screen;
 use super::verify::{agreement, check_history, count, read_all};
-use super::watch::watch;
+use super::watch::watch_named;
 use crate::args::DemoArgs;
 
 /// The interval between checks of the progress.
@@ -25,6 +25,9 @@ const TICK: Duration = Duration::from_millis(10);
 
 /// The time-out of the first election, and the most extra time for the load.
 const EXTRA_TIME: Duration = Duration::from_secs(10);
+
+/// The further time for the load if a follower loses its disk and is replaced.
+const REPLACEMENT_TIME: Duration = Duration::from_secs(10);
 
 /// The state of the demonstration.
 pub(crate) struct Demonstration {
@@ -66,16 +69,16 @@ impl Demonstration {
         ));
         for node in &nodes {
             cluster.start(*node)?;
-            let watched = watch(Arc::clone(&self.shared), *node);
+            let watched = watch_named(Arc::clone(&self.shared), *node);
             self.watchers.spawn(watched);
         }
         let until = Instant::now() + EXTRA_TIME;
         loop {
-            cluster.check(None)?;
-            if let Some(leader) = self.shared.views.leader()
+            cluster.check()?;
+            if let Some((node, leader)) = self.shared.views.leader()
                 && self.shared.views.all().len() == nodes.len()
             {
-                let (node, era) = (leader.node.0, leader.era);
+                let (node, era) = (name(node), leader.era);
                 screen.tell(&format!("Node {node} was elected leader in term {era}"));
                 return Ok(());
             }
@@ -104,11 +107,15 @@ impl Demonstration {
         let mut fault = Fault::new(began, self.seconds, self.wipe_follower);
         let mut clients = start(shared, self.clients, source);
         let time = || shared.recorder.elapsed() - began;
+        let mut limit = self.seconds + EXTRA_TIME;
+        if self.wipe_follower {
+            limit += REPLACEMENT_TIME;
+        }
         while time() < self.seconds || !fault.is_over() {
-            if time() > self.seconds + EXTRA_TIME {
+            if time() > limit {
                 return Err(fault.missing().into());
             }
-            cluster.check(fault.wiped())?;
+            cluster.check()?;
             while let Some(ended) = clients.try_join_next() {
                 ended.map_err(|error| error.to_string())??;
             }
@@ -143,9 +150,11 @@ impl Demonstration {
             format!("{rate:5.0} operations/s, latency p50 {p50:.1} ms, p99 {p99:.1} ms")
         };
         let leads = match self.shared.views.leader() {
-            Some(leader) => format!(
+            Some((node, leader)) => format!(
                 "node {} leads term {}, committed {}",
-                leader.node.0, leader.era, leader.committed.0
+                name(node),
+                leader.era,
+                leader.committed.0
             ),
             None => "no leader".into(),
         };
@@ -165,9 +174,13 @@ impl Demonstration {
             .map(|node| match views.get(node) {
                 Some(view) => format!(
                     "  node {}  {:<9}  term {:<3}  committed {:<8}  applied {}",
-                    node.0, view.role, view.era, view.committed.0, view.applied.0
+                    name(*node),
+                    view.role,
+                    view.era,
+                    view.committed.0,
+                    view.applied.0
                 ),
-                None => format!("  node {}  down", node.0),
+                None => format!("  node {}  down", name(*node)),
             });
         nodes.collect()
     }

@@ -30,15 +30,15 @@ impl Views {
     /// Returns the leader of the newest term and that term, if a node reports that it leads.
     #[must_use]
     pub fn leads(&self) -> Option<(NodeId, u64)> {
-        self.leader().map(|view| (view.node, view.era))
+        self.leader().map(|(node, view)| (node, view.era))
     }
 
-    /// Returns the status of the leader in the newest term.
-    pub(crate) fn leader(&self) -> Option<NodeStatus> {
+    /// Returns the leader of the newest term, with its status.
+    pub(crate) fn leader(&self) -> Option<(NodeId, NodeStatus)> {
         let leaders = self
             .all()
-            .into_values()
-            .filter(|view| view.role == "leader");
-        leaders.max_by_key(|view| view.era)
+            .into_iter()
+            .filter(|(_, view)| view.role == "leader");
+        leaders.max_by_key(|(_, view)| view.era)
     }
 }

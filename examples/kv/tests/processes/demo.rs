@@ -30,6 +30,7 @@ fn a_short_run_loses_nothing(protocol: &str) {
         !said.contains('\x1b'),
         "no terminal, no escape sequences: {said}"
     );
+    assert!(said.contains("under a new id, and votes again"), "{said}");
     let json: serde_json::Value = serde_json::from_slice(&std::fs::read(&report).unwrap()).unwrap();
     let number = |name: &str| json[name].as_f64().unwrap();
     assert_eq!(json["lost"], 0);
