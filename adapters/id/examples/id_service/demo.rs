@@ -12,20 +12,26 @@ use super::{Order, Outcome};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
+const NAMES: [&str; 3] = ["ids-1", "ids-2", "ids-3"];
+
+/// The running nodes by their names.
+type Nodes = BTreeMap<&'static str, Node>;
+
 pub(super) fn run() -> Outcome {
     let directory = tempfile::tempdir()?;
     // Outgoing connections use higher ports, so they cannot take one while its node is down.
     let ports = (8_500..9_000).filter(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok());
-    let peers: String = (1..=3)
+    let peers: String = NAMES
+        .iter()
         .zip(ports)
         .map(|(node, port)| format!("{node}=127.0.0.1:{port},"))
         .collect();
-    let start = |node: u64, flags: &[&str]| -> Outcome<Node> {
+    let start = |node: &str, flags: &[&str]| -> Outcome<Node> {
         let mut command = Command::new(std::env::current_exe()?);
         command
-            .arg(node.to_string())
+            .arg(node)
             .arg(&peers)
-            .arg(directory.path().join(node.to_string()));
+            .arg(directory.path().join(node));
         let child = command
             .arg("127.0.0.1:0")
             .args(flags)
@@ -37,15 +43,15 @@ pub(super) fn run() -> Outcome {
         })
     };
     let (mut nodes, mut ids) = (BTreeMap::new(), HashSet::new());
-    for node in 1..=3 {
-        nodes.insert(node, start(node, &["--found"])?);
+    for node in NAMES {
+        nodes.insert(node, start(node, &[])?);
     }
     fetch_ids(&mut nodes, &mut ids)?;
 
     let mut statuses = report(&mut nodes)?.into_iter();
     let leader = statuses
         .find(|(_, status)| status.starts_with("leader"))
-        .map_or(1, |(node, _)| node);
+        .map_or(NAMES[0], |(node, _)| node);
     println!("killing node {leader}");
     nodes.remove(&leader);
 
@@ -63,7 +69,7 @@ pub(super) fn run() -> Outcome {
     report(&mut nodes)?;
 
     println!("starting node {leader} again");
-    nodes.insert(leader, start(leader, &[])?);
+    nodes.insert(leader, start(leader, &["--join"])?);
     fetch_ids(&mut nodes, &mut ids)?;
     report(&mut nodes)?;
     let last = *ids.iter().max().ok_or("no ids")?;
@@ -75,7 +81,7 @@ pub(super) fn run() -> Outcome {
     Ok(())
 }
 
-fn fetch_ids(nodes: &mut BTreeMap<u64, Node>, ids: &mut HashSet<Id<Order>>) -> Outcome {
+fn fetch_ids(nodes: &mut Nodes, ids: &mut HashSet<Id<Order>>) -> Outcome {
     for node in nodes.values_mut() {
         for _ in 0..5 {
             let id = node.get("/id")?.parse()?;
@@ -88,18 +94,18 @@ fn fetch_ids(nodes: &mut BTreeMap<u64, Node>, ids: &mut HashSet<Id<Order>>) -> O
 }
 
 /// Prints and returns the status of each node.
-fn report(nodes: &mut BTreeMap<u64, Node>) -> Outcome<Vec<(u64, String)>> {
+fn report(nodes: &mut Nodes) -> Outcome<Vec<(&'static str, String)>> {
     let mut statuses = Vec::new();
-    for (number, node) in nodes {
+    for (name, node) in nodes {
         let status = node.get("/status")?;
-        println!("node {number}: {status}");
-        statuses.push((*number, status));
+        println!("node {name}: {status}");
+        statuses.push((*name, status));
     }
     Ok(statuses)
 }
 
 /// Returns the worker number and the end of the reservation of each node.
-fn reservations(nodes: &mut BTreeMap<u64, Node>) -> Outcome<HashSet<String>> {
+fn reservations(nodes: &mut Nodes) -> Outcome<HashSet<String>> {
     let part = |status: String| status.split(',').skip(1).take(2).collect();
     nodes
         .values_mut()

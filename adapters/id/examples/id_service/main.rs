@@ -1,7 +1,11 @@
 //! An id service on three nodes. Each is a process that answers `GET /id` and `GET /status`, and their reservations are in a replicated log.
 //!
-//! `id_service NODE PEERS DIRECTORY HTTP_ADDRESS [--found]` runs one node. Without arguments, the program starts three on this
-//! machine, kills the leader, starts it again, and checks that no id repeats.
+//! `id_service NAME PEERS DIRECTORY HTTP_ADDRESS [--join]` runs one node. `PEERS` lists all nodes
+//! as `NAME=HOST:PORT`. Once the cluster exists, give every node `--join`, so that empty
+//! directories never lead to a new cluster, which has none of the reservations.
+//!
+//! Without arguments, the program starts three nodes on this machine, kills the leader, starts it
+//! again, and checks that no id repeats.
 #![allow(clippy::print_stdout, reason = "an application")]
 
 mod demo;
@@ -17,6 +21,9 @@ use synod_id::{Kind, Layout, Reservation, Seats, Snowflake, TokioClock};
 
 type Outcome<T = ()> = Result<T, Box<dyn std::error::Error>>;
 
+const NEEDS_NAME: &str = "a node has a name instead of a number: give it one such as ids-1, \
+    write PEERS as NAME=HOST:PORT, and leave out --found; the node continues with its directory";
+
 enum Order {}
 
 impl Kind for Order {
@@ -26,18 +33,20 @@ impl Kind for Order {
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Outcome {
     let arguments = Vec::from_iter(std::env::args().skip(1));
-    let (node, peers, directory, address, is_first_start) = match &arguments[..] {
+    let (name, peers, directory, address, joins) = match &arguments[..] {
         [] => return demo::run(),
-        [node, peers, directory, address] => (node, peers, directory, address, false),
-        [node, peers, directory, address, flag] if flag == "--found" => {
-            (node, peers, directory, address, true)
+        [name, ..] if name.parse::<u64>().is_ok() => return Err(NEEDS_NAME.into()),
+        [name, peers, directory, address] => (name, peers, directory, address, false),
+        [name, peers, directory, address, flag] if flag == "--join" => {
+            (name, peers, directory, address, true)
         }
-        _ => return Err("usage: id_service NODE PEERS DIRECTORY HTTP_ADDRESS [--found]".into()),
+        _ => return Err("usage: id_service NAME PEERS DIRECTORY HTTP_ADDRESS [--join]".into()),
     };
-    let server = Server::builder("ids", node.parse()?)
+    let server = Server::named("ids", name)
         .peers(peers)
         .data(directory)
-        .found(is_first_start)
+        .join(joins)
+        .replace_lost(true)
         .start(Records::default())
         .await?;
     server.ready(Duration::from_secs(30)).await?;
