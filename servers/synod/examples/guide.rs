@@ -1,5 +1,6 @@
-//! The code of `docs/using/guide.md` and `docs/operating/backup.md`, with all nodes in one process. `tidy` checks
-//! that these pages quote this file.
+//! The code of `docs/using/guide.md` and `docs/operating/backup.md`, with all nodes in one process.
+//! The code of `docs/operating/numbered.md` is at the end. `tidy` checks that these pages quote
+//! this file.
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "an application")]
 
 mod support;
@@ -8,7 +9,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use synod::{Client, ClientBuilder, Protocol, Replicated, Server};
+use synod::futures::future::try_join_all;
+use synod::{Client, ClientBuilder, Protocol, Replicated, Server, ServerBuilder};
 
 use support::{Outcome, Site};
 
@@ -48,24 +50,33 @@ async fn main() -> Outcome {
     one_node(&site).await?;
     with_tls(&site).await?;
     named_node(&Site::new(1)?).await?;
+    three_nodes(&Site::new(3)?).await?;
+    numbered_nodes(Site::new(3)?).await
+}
 
-    let mut site = Site::new(3)?;
-    let mut servers = Vec::new();
-    for id in 1..=3 {
-        let (builder, is_first_start) = (settings(&site, id), true);
+async fn three_nodes(site: &Site) -> Outcome {
+    let starts = (1..=3).map(|machine| {
+        let builder = settings(site, machine);
         let builder = builder.node(|node| node.snapshot_every_entries(100_000));
-        let server = builder
-            .found(is_first_start)
-            .start(Stock::default())
-            .await?;
-        servers.push(server);
-    }
+        builder.start(Stock::default())
+    });
+    // Each start waits for the other nodes, so all must run at once.
+    let servers = try_join_all(starts).await?;
     clients(&site.servers()).await?;
-    operate(&site, &servers[0]).await?;
-    site.nodes = 4;
-    servers.push(replace_a_node(&site).await?);
-    let restored = restore(back_up(&site).await?).await?;
-    restore(recover(&restored)?).await?;
+    operate(site, &servers[0]).await?;
+    let backup_file = back_up(site).await?;
+    stop(servers).await?;
+    restore(backup_file).await
+}
+
+fn settings(site: &Site, machine: u64) -> ServerBuilder {
+    Server::named("orders", Site::name(machine))
+        .peers(site.peers(Site::name))
+        .clients(site.client_address(machine))
+        .data(site.path(machine))
+}
+
+async fn stop(servers: Vec<Server<Stock>>) -> Outcome {
     for server in servers {
         let stop_signal = async {};
         tokio::select! {
@@ -106,17 +117,6 @@ async fn named_node(site: &Site) -> Outcome {
     Ok(server.shutdown().await?)
 }
 
-fn settings(site: &Site, id: u64) -> synod::ServerBuilder {
-    let (peers, client_address, directory) = (site.peers(), site.client_address(id), site.path(id));
-    let builder = Server::builder("orders", id)
-    .peers(peers) // "1=a:7000, 2=b:7000, 3=c:7000"
-    .clients(client_address) // "a:7001"
-    .data(directory)
-    .protocol(Protocol::Raft)
-    .on_event(move |event| eprintln!("node {id}: {event}"));
-    builder.founder_timeout(Duration::from_secs(30))
-}
-
 async fn clients(servers: &str) -> Outcome {
     // "orders:7001", or "a:7001, b:7001, c:7001"
     let client = Client::<Stock>::connect("orders", servers).await?;
@@ -137,21 +137,6 @@ async fn clients(servers: &str) -> Outcome {
     Ok(())
 }
 
-async fn replace_a_node(site: &Site) -> Outcome<Server<Stock>> {
-    let (builder, peers) = (settings(site, 4), site.peers());
-    let builder = builder.peers(peers); // "1=a:7000, 2=b:7000, 3=c:7000, 4=d:7000"
-    let server = builder.join(true).start(Stock::default()).await?;
-    let (servers, address) = (site.servers(), site.peer_address(4));
-    // "orders:7001"
-    let admin = ClientBuilder::new("orders", servers).build_admin()?;
-    let uninformed = admin.replace(3, 4, &address).await?; // "d:7000"
-    for (member, why) in uninformed {
-        println!("{member} lacks the new address: {why}");
-    }
-    println!("the voters are {:?}", admin.members().await?.voters);
-    Ok(server)
-}
-
 async fn back_up(site: &Site) -> Outcome<std::path::PathBuf> {
     let admin = ClientBuilder::new("orders", site.servers()).build_admin()?;
     let backup_file = site.path("monday.backup");
@@ -161,29 +146,15 @@ async fn back_up(site: &Site) -> Outcome<std::path::PathBuf> {
     Ok(backup_file)
 }
 
-/// Returns the site of the new cluster, whose only node has run and is stopped.
-async fn restore(backup_file: std::path::PathBuf) -> Outcome<Site> {
+/// Makes a new cluster of one node from a backup.
+async fn restore(backup_file: std::path::PathBuf) -> Outcome {
     let site = Site::new(1)?;
     let builder = settings(&site, 1);
     let options = synod::RestoreOptions::new("after-the-fire");
     println!("{}", builder.restore(&backup_file, options).await?);
     let server = settings(&site, 1).start(Stock::default()).await?;
     assert_eq!(server.client().query("bolts").await?, 3);
-    server.shutdown().await?;
-    Ok(site)
-}
-
-fn recover(site: &Site) -> Outcome<std::path::PathBuf> {
-    let directory = site.path(1);
-    let backup_file = site.path("recovered.backup");
-    use synod::node::{backup, wal::WalConfig};
-
-    let survivor = backup::Survivor::open::<synod::raft::Raft>(directory, WalConfig::default())?;
-    println!("{}", survivor.report());
-    // The state before the first command, wrapped as a server wraps it.
-    let empty = Server::builder("orders", 1).state_machine(Stock::default())?;
-    backup::save(survivor.into_backup(empty)?, &backup_file)?;
-    Ok(backup_file)
+    Ok(server.shutdown().await?)
 }
 
 async fn with_tls(site: &Site) -> Outcome {
@@ -217,4 +188,64 @@ async fn operate(site: &Site, server: &Server<Stock>) -> Outcome {
     println!("{} at {}", report.status.role, report.status.applied);
     server.node().backup_to(backup_file).await?;
     Ok(())
+}
+
+async fn numbered_nodes(mut site: Site) -> Outcome {
+    let mut servers = Vec::new();
+    for id in 1..=3 {
+        let (builder, is_first_start) = (numbered_settings(&site, id), true);
+        let server = builder
+            .found(is_first_start)
+            .start(Stock::default())
+            .await?;
+        servers.push(server);
+    }
+    clients(&site.servers()).await?;
+    site.nodes = 4;
+    servers.push(replace_a_node(&site).await?);
+    // Node 1 will be the survivor, so it must have the write.
+    assert_eq!(servers[0].client().query("bolts").await?, 3);
+    stop(servers).await?;
+    restore(recover(&site)?).await
+}
+
+fn numbered_settings(site: &Site, id: u64) -> ServerBuilder {
+    let peers = site.peers(|id| id);
+    let client_address = site.client_address(id);
+    let directory = site.path(id);
+    let builder = Server::builder("orders", id)
+    .peers(peers) // "1=a:7000, 2=b:7000, 3=c:7000"
+    .clients(client_address) // "a:7001"
+    .data(directory)
+    .protocol(Protocol::Raft)
+    .on_event(move |event| eprintln!("node {id}: {event}"));
+    builder.founder_timeout(Duration::from_secs(30))
+}
+
+async fn replace_a_node(site: &Site) -> Outcome<Server<Stock>> {
+    let (builder, peers) = (numbered_settings(site, 4), site.peers(|id| id));
+    let builder = builder.peers(peers); // "1=a:7000, 2=b:7000, 3=c:7000, 4=d:7000"
+    let server = builder.join(true).start(Stock::default()).await?;
+    let (servers, address) = (site.servers(), site.peer_address(4));
+    // "orders:7001"
+    let admin = ClientBuilder::new("orders", servers).build_admin()?;
+    let uninformed = admin.replace(3, 4, &address).await?; // "d:7000"
+    for (member, why) in uninformed {
+        println!("{member} lacks the new address: {why}");
+    }
+    println!("the voters are {:?}", admin.members().await?.voters);
+    Ok(server)
+}
+
+fn recover(site: &Site) -> Outcome<std::path::PathBuf> {
+    let directory = site.path(1);
+    let backup_file = site.path("recovered.backup");
+    use synod::node::{backup, wal::WalConfig};
+
+    let survivor = backup::Survivor::open::<synod::raft::Raft>(directory, WalConfig::default())?;
+    println!("{}", survivor.report());
+    // The state before the first command, wrapped as a server wraps it.
+    let empty = Server::builder("orders", 1).state_machine(Stock::default())?;
+    backup::save(survivor.into_backup(empty)?, &backup_file)?;
+    Ok(backup_file)
 }

@@ -9,7 +9,7 @@ use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, 
 
 pub(crate) type Outcome<T = ()> = Result<T, Box<dyn std::error::Error>>;
 
-/// The machines of a cluster with the ids from 1 to `nodes`, and two spare ones.
+/// The machines of a cluster, counted from 1 to `nodes`, and two spare ones.
 pub(crate) struct Site {
     pub(crate) nodes: u64,
     root: tempfile::TempDir,
@@ -32,26 +32,30 @@ impl Site {
         self.root.path().join(name.to_string())
     }
 
-    pub(crate) fn peer_address(&self, id: u64) -> String {
-        format!("127.0.0.1:{}", self.ports[2 * id as usize - 2])
+    /// Returns the name of the node on a machine.
+    pub(crate) fn name(machine: u64) -> String {
+        format!("orders-{}", machine - 1)
     }
 
-    pub(crate) fn client_address(&self, id: u64) -> String {
-        format!("127.0.0.1:{}", self.ports[2 * id as usize - 1])
+    pub(crate) fn peer_address(&self, machine: u64) -> String {
+        format!("127.0.0.1:{}", self.ports[2 * machine as usize - 2])
     }
 
-    pub(crate) fn peers(&self) -> String {
-        self.list(Self::peer_address)
+    pub(crate) fn client_address(&self, machine: u64) -> String {
+        format!("127.0.0.1:{}", self.ports[2 * machine as usize - 1])
     }
 
-    pub(crate) fn servers(&self) -> String {
-        self.list(Self::client_address)
-    }
-
-    fn list(&self, address: fn(&Self, u64) -> String) -> String {
+    /// Returns the list of peers. `node` returns the name or the id of the node on a machine.
+    pub(crate) fn peers<T: Display>(&self, node: impl Fn(u64) -> T) -> String {
         (1..=self.nodes)
-            .map(|id| format!("{id}={},", address(self, id)))
+            .map(|machine| format!("{}={},", node(machine), self.peer_address(machine)))
             .collect()
+    }
+
+    /// Returns the addresses for clients.
+    pub(crate) fn servers(&self) -> String {
+        let addresses = (1..=self.nodes).map(|machine| self.client_address(machine));
+        Vec::from_iter(addresses).join(",")
     }
 
     /// Writes the files that `docs/operating/tls.md` makes with `openssl`.
