@@ -31,9 +31,12 @@ type Result<T = ()> = core::result::Result<T, Error>;
 const USAGE: &str =
     "usage: synod-bank demo [--mariadb] [--store] [--slack SECONDS] [ROUNDS] | bench
        synod-bank create | teller SEED [RATE] | status
-       synod-bank store NODE PEERS CLIENT_ADDRESS DIRECTORY [--found]
+       synod-bank store NAME PEERS CLIENT_ADDRESS DIRECTORY [--join]
 demo and bench start their own servers; create, teller and status read POSTGRES_URL and MYSQL_URL,
 and STORE_SERVERS if the log is on three nodes of `store`";
+
+const NEEDS_NAME: &str = "a node has a name instead of a number: give it one such as bank-1, \
+    write PEERS as NAME=HOST:PORT, and leave out --found; the node continues with its directory";
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {
@@ -68,14 +71,15 @@ async fn until_signal(arguments: &[&str]) -> Result {
 async fn run(arguments: &[&str]) -> Result {
     match arguments {
         ["demo", words @ ..] => demo::run(options(words)?).await,
-        ["store", node, peers, clients, directory, flags @ ..]
-            if matches!(flags, [] | ["--found"]) =>
+        ["store", name, ..] if name.parse::<u64>().is_ok() => Err(NEEDS_NAME.into()),
+        ["store", name, peers, clients, directory, flags @ ..]
+            if matches!(flags, [] | ["--join"]) =>
         {
-            let server = Server::builder("bank", number(node)?)
+            let server = Server::named("bank", *name)
                 .peers(peers)
                 .clients(*clients)
                 .data(directory)
-                .found(flags == ["--found"]);
+                .join(flags == ["--join"]);
             Ok(server.start(Records::default()).await?.stopped().await?)
         }
         ["bench"] => bench::run().await,

@@ -38,16 +38,14 @@ impl Cluster {
             _reserved: reserved,
         };
         for node in 0..NODES {
-            cluster
-                .nodes
-                .push(cluster.command(node)?.arg("--found").spawn()?);
+            cluster.nodes.push(cluster.command(node)?.spawn()?);
         }
         Ok(cluster)
     }
 
     /// Returns the addresses for clients.
     pub(crate) fn servers(&self) -> String {
-        numbered(&self.clients)
+        with_names(&self.clients)
     }
 
     pub(crate) async fn kill(&mut self, node: usize) -> Result {
@@ -55,24 +53,29 @@ impl Cluster {
     }
 
     pub(crate) fn restart(&mut self, node: usize) -> Result {
-        self.nodes[node] = self.command(node)?.spawn()?;
+        self.nodes[node] = self.command(node)?.arg("--join").spawn()?;
         Ok(())
     }
 
     fn command(&self, node: usize) -> Result<Command> {
-        let id = (node + 1).to_string();
+        let name = name(node);
         let mut command = Command::new(std::env::current_exe()?);
         command
-            .args(["store", &id, &numbered(&self.peers), &self.clients[node]])
-            .arg(self.directory.path().join(&id))
+            .args(["store", &name, &with_names(&self.peers)])
+            .arg(&self.clients[node])
+            .arg(self.directory.path().join(&name))
             .kill_on_drop(true);
         Ok(command)
     }
 }
 
-fn numbered(addresses: &[String]) -> String {
-    let entries = (1..).zip(addresses);
+fn name(node: usize) -> String {
+    format!("bank-{}", node + 1)
+}
+
+fn with_names(addresses: &[String]) -> String {
+    let entries = addresses.iter().enumerate();
     entries
-        .map(|(id, address)| format!("{id}={address},"))
+        .map(|(node, address)| format!("{}={address},", name(node)))
         .collect()
 }

@@ -40,6 +40,10 @@ fn main() -> ExitCode {
             "the_readme_has_these_excerpts",
             excerpts::the_readme_has_these_excerpts,
         ),
+        trials::plain(
+            "a_node_with_a_number_is_told_to_take_a_name",
+            a_node_with_a_number_is_told_to_take_a_name,
+        ),
     ];
     let parts =
         (0..steps::PARTS).flat_map(|part| [(Savings::MariaDb, part), (Savings::MySql, part)]);
@@ -64,6 +68,12 @@ fn trial(savings: Savings, name: &str, test: impl FnOnce() + Send + 'static) -> 
         find,
         move |_| test(),
     )
+}
+
+fn a_node_with_a_number_is_told_to_take_a_name() {
+    let mut program = Command::new(env!("CARGO_BIN_EXE_synod-bank"));
+    program.args("store 1 1=127.0.0.1:7000 127.0.0.1:7001 data --found".split(' '));
+    Outcome::of(&mut program).complains(1, "a name instead of a number");
 }
 
 /// The tests share their machine, so recovery gets more than its stated time.
