@@ -5,7 +5,8 @@
 //! the sessions that have changed, and timers. After a restart the server reads them, and continues with the next entry.
 //!
 //! A commit must be atomic. It need not be synced, because the log has the commands: a database that loses its last
-//! transactions, or that was deleted, catches up again. `docs/using/durable.md` in the repository has an example on SQLite.
+//! transactions, or that was deleted, catches up again.
+//! [Durable state](crate::manual::using::durable) has an example on SQLite.
 
 use std::io::{Read, Write};
 

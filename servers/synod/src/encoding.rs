@@ -20,8 +20,8 @@
 //! A server refuses a command with an unknown field or variant. If it meets one in the log or in a
 //! snapshot, it stops: to skip it would give the replicas different states. So raise
 //! [`Replicated::VERSION`](crate::Replicated::VERSION) with each addition, and use the addition
-//! only in that version of the cluster. `docs/using/upgrades.md` in the repository has the procedure.
-//! Clients ignore unknown fields of responses and answers.
+//! only in that version of the cluster. [Upgrading an application](crate::manual::using::upgrades)
+//! has the procedure. Clients ignore unknown fields of responses and answers.
 //!
 //! Upgrade servers before clients. Within a type with `tag`, `untagged` or `flatten`, an old server
 //! ignores a new field and applies the command. After its upgrade, the server replays the command

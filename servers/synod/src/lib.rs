@@ -1,7 +1,17 @@
+// The first definition of a link wins, so these replace the web addresses in the README.
+//! [glossary]: crate::manual::glossary
+//! [guarantees]: crate::manual::guarantees
+//! [guide]: crate::manual::using::guide
+//! [installing]: crate::manual#installing
+//! [manual]: crate::manual
+//! [services]: crate::manual::using::services
+//! [tls]: crate::manual::operating::tls
+//!
 #![doc = include_str!("../README.md")]
 //!
 //! # Where to start
 //!
+//! - The module [`manual`] has the guide and all other pages of the manual.
 //! - Implement [`Replicated`] for your state. [`encoding`] says how its types may change.
 //! - [`durable`] is for a state in a database, and [`test`](mod@test) for clusters in tests.
 //! - [`Server::named`] starts a node, and [`ClientBuilder`] connects a [`Client`] to a cluster.
@@ -72,6 +82,11 @@ pub mod test;
 mod tls;
 mod verification;
 mod wire;
+
+// `build.rs` makes the module `manual` from the pages. No program can name it, and the blocks of
+// Rust in it are not doctests, because they quote files that are compiled.
+#[cfg(all(doc, not(doctest)))]
+include!(concat!(env!("OUT_DIR"), "/manual.rs"));
 
 pub use addresses::{AddressError, Addresses};
 pub use admin::{Admin, AdminError, Uninformed};

@@ -1,7 +1,8 @@
 //! Rate limiters: all of [`synod_limit`], and a store for its distributed limiter on Raft, Paxos or ZAB.
 //!
-//! A server carries the usage beside the state of your application. `docs/using/services.md` in the
-//! repository has a whole program, with the limiter as a layer of the feature `tower`.
+//! A server carries the usage beside the state of your application. The manual has
+//! [a whole program](crate::manual::using::services), with the limiter as a layer of the feature
+//! `tower`.
 //!
 //! ```no_run
 //! use synod::limit::distributed::{Distributed, Outage};

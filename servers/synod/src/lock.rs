@@ -1,8 +1,8 @@
 //! Distributed locks with fencing tokens: all of [`synod_lock`], and a service for them on Raft, Paxos or ZAB.
 //! [`RegisterLocks`] keeps them in CASPaxos registers instead.
 //!
-//! A server carries the locks beside the state of your application. `docs/using/services.md` in the
-//! repository has a whole program.
+//! A server carries the locks beside the state of your application. The manual has
+//! [a whole program](crate::manual::using::services).
 //!
 //! ```no_run
 //! use std::time::Duration;
@@ -37,7 +37,9 @@
 //! - Up to 2,048 clients get notices through the [backends](LockService::backend) of one server, or
 //!   through one [`connect`]. The waiters of further ones poll.
 //! - After a [restore](crate::ServerBuilder::restore) or a recovery, all grants end, and acquisitions
-//!   wait by themselves, as `docs/operating/backup.md` in the repository describes.
+//!   wait by themselves, as
+//!   [the page on backups](crate::manual::operating::backup#built-in-services-after-a-restore)
+//!   describes.
 //!
 //! # A cluster only for locks
 //!
@@ -64,8 +66,8 @@
 //!
 //! # Upgrades
 //!
-//! Before you change the release of synod, read `docs/releases.md` in the repository. It has the
-//! steps, and says when a node can no longer go back.
+//! Before you change the release of synod, read [the page on releases](crate::manual::releases). It
+//! has the steps, and says when a node can no longer go back.
 //!
 //! # Busy executors
 //!

@@ -1,7 +1,7 @@
 //! The lifecycle of a node: founding, joining, replacement, removal, addresses and recovery.
 //!
 //! [`Lifecycle`] decides all of these, without I/O, clock or random source. The other modules are
-//! its parts, and `docs/internals/membership.md` has its rules.
+//! its parts, and [the manual](crate::manual::internals::membership) has its rules.
 
 mod announcement;
 mod contacts;

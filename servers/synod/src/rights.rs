@@ -93,7 +93,8 @@ impl Right {
     }
 }
 
-/// Returns the rights that a request needs. `docs/operating/tls.md` has the same table.
+/// Returns the rights that a request needs. [The manual](crate::manual::operating::tls#rights) has
+/// the same table.
 const fn needs(request: &Request) -> &'static [Right] {
     match request {
         Request::Hello(..) => &[],

@@ -2,8 +2,8 @@
 //! state [`Records`]. A [`Client`](crate::Client) of that state is a linearizable [`Store`], for ids,
 //! the log of XA, locks and leased caches.
 //!
-//! A server carries the store beside the state of your application. `docs/using/services.md` in the
-//! repository has a whole program, which takes its ids from the store.
+//! A server carries the store beside the state of your application. The manual has
+//! [a whole program](crate::manual::using::services), which takes its ids from the store.
 //!
 //! ```no_run
 //! use synod::store::Store;
@@ -33,8 +33,10 @@
 //! - The store has [no clock](Record::now) and no notifications. Locks work on it, but the service
 //!   of the feature `lock` replaces a dead holder and wakes a waiter sooner.
 //! - After a [restore](crate::ServerBuilder::restore) or a recovery, versions and counters skip ahead,
-//!   and generators of ids wait, as `docs/operating/backup.md` in the repository describes. The
-//!   record `synod/restored` then has the time of the restore, and cannot be written.
+//!   and generators of ids wait, as
+//!   [the page on backups](crate::manual::operating::backup#built-in-services-after-a-restore)
+//!   describes. The record `synod/restored` then has the time of the restore, and cannot be
+//!   written.
 //!
 //! # A cluster only for records
 //!

@@ -1,4 +1,5 @@
-//! Tools for the tests of an application. `docs/using/testing.md` in the repository introduces them.
+//! Tools for the tests of an application. [Testing an application](crate::manual::using::testing)
+//! introduces them.
 
 #[cfg(feature = "test")]
 mod check;
