@@ -91,8 +91,10 @@
 //! | the store's clock steps | Retries and takeovers are early or late, and so is the time limit. |
 //! | the store loses commits | Steps that began after its last state may stay uncompensated, and a saga may abort although its pivot has happened. Use synchronous replication, and compare the open sagas with the participants before a runner starts on a restored store. |
 //!
-//! `docs/using/sagas.md` in the repository has a whole program, and covers alerts, manual decisions and
+//! [Sagas on PostgreSQL][sagas] has a whole program, and covers alerts, manual decisions and
 //! deployments.
+//!
+//! [sagas]: https://docs.rs/synod/latest/synod/manual/using/sagas/index.html
 #![cfg_attr(
     not(feature = "std"),
     allow(rustdoc::broken_intra_doc_links, reason = "the manual covers `std`")

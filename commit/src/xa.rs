@@ -62,7 +62,9 @@
 //! transaction. No database notices a deadlock that spans two, so only a time-out ends it: use the parties in one order.
 //! After a deadlock or a serialization failure in one party, [`Cause::is_conflict`] tells to retry.
 //!
-//! `docs/using/xa.md` in the repository describes faults, alerts and the work of operators.
+//! [XA transactions][xa] describes faults, alerts and the work of operators.
+//!
+//! [xa]: https://docs.rs/synod/latest/synod/manual/using/xa/index.html
 //!
 //! # Copies of the log
 //!

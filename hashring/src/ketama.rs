@@ -24,7 +24,9 @@ const PLAIN_POINTS: u32 = 100;
 
 /// A ring that places keys as [libketama], libmemcached and twemproxy do. In most of these rings,
 /// the points are parts of MD5 digests of server names, and a server with the mean weight has 160.
-/// `docs/using/memcached.md` in the repository says which constructor matches which client.
+/// [Sharing memcached servers][memcached] says which constructor matches which client.
+///
+/// [memcached]: https://docs.rs/synod/latest/synod/manual/using/memcached/index.html
 ///
 /// **Use it for compatibility only.** The number of points of a server depends on the weights of
 /// all servers. If a server joins, leaves or changes its weight, keys therefore also move between

@@ -4,7 +4,9 @@
 //! the commit, at least once and in order for each key. An [`Inbox`] lets the consumer apply it
 //! once. The calls are those of `synod_postgres::outbox`, and the [crate's page](crate) has a whole
 //! program. [`synod_commit::outbox`] states the guarantees, retries and limits, and
-//! `docs/using/outbox.md` in the repository is the page for operators.
+//! [Operating an outbox][outbox] is the page for operators.
+//!
+//! [outbox]: https://docs.rs/synod/latest/synod/manual/using/outbox/index.html
 //!
 //! # Order of concurrent transactions
 //!

@@ -2,7 +2,9 @@
 //!
 //! An [`Outbox`] stores a message in the transaction that changes your data. A relay sends it after the commit, at least once
 //! and in order for each key. An [`Inbox`] lets the consumer apply it once. [`synod_commit::outbox`] states the guarantees,
-//! retries and limits, and `docs/using/outbox.md` in the repository is the page for operators.
+//! retries and limits, and [Operating an outbox][outbox] is the page for operators.
+//!
+//! [outbox]: https://docs.rs/synod/latest/synod/manual/using/outbox/index.html
 //!
 //! ```no_run
 //! # #[cfg(feature = "tokio-postgres")] mod example {

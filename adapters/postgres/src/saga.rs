@@ -6,8 +6,10 @@
 //! | [`PostgresSagas`] | the orchestrator's | the store for [`open`](synod_commit::saga::open) |
 //! | [`Barrier`] | each participant's | the schema, and the check for repeated, empty and late calls in your own transaction |
 //!
-//! `docs/using/sagas.md` in the repository uses all three, and describes the view for operators.
-//! The role needs `SELECT`, `INSERT`, `UPDATE` and `DELETE` on the tables.
+//! [Sagas on PostgreSQL][sagas] uses all three, and describes the view for operators. The role
+//! needs `SELECT`, `INSERT`, `UPDATE` and `DELETE` on the tables.
+//!
+//! [sagas]: https://docs.rs/synod/latest/synod/manual/using/sagas/index.html
 //!
 //! The store's writes and each transaction that enters a barrier commit synchronously, whatever the session's setting is. The
 //! server must have `fsync` on, and a failover must promote a synchronous standby. One connection commits one write at a time,

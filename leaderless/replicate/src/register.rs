@@ -76,7 +76,9 @@
 //! restore a single member from a backup.
 //!
 //! A member whose storage is lost cannot return. [`Stored::export`] takes the values from the
-//! storages that are left, for a new cluster: `docs/using/registers.md` in the repository has the steps.
+//! storages that are left, for a new cluster: [the page on registers][registers] has the steps.
+//!
+//! [registers]: https://docs.rs/synod/latest/synod/manual/using/registers/index.html
 //!
 //! # Limits
 //!

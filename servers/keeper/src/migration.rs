@@ -1,5 +1,7 @@
 //! The move from ZooKeeper and back, and the restore of a backup: the commands of the program.
-//! `docs/operating/zookeeper.md` in the repository has the procedures.
+//! [Replacing a running ZooKeeper][zookeeper] has the procedures.
+//!
+//! [zookeeper]: https://docs.rs/synod/latest/synod/manual/operating/zookeeper/index.html
 
 mod export;
 mod handover;

@@ -37,8 +37,10 @@ use server::Records;
 /// ```
 ///
 /// Leases end by the clock of the ensemble, and not with a session. The client replaces a session
-/// that has expired, and its holders keep their locks. `docs/using/locks.md` in the repository has
-/// the limits.
+/// that has expired, and its holders keep their locks. [The page on locks][zookeeper] has the
+/// limits.
+///
+/// [zookeeper]: https://docs.rs/synod/latest/synod/manual/using/locks/index.html#zookeeper
 ///
 /// # What the znodes contain
 ///

@@ -27,8 +27,9 @@ use crate::replicated_log::{LogLoad, LogLoaded, LogRecord, Restored};
 /// [`StorageDamage::Cut`].
 ///
 /// Some engines, such as redb, do not keep these rules with their default settings.
-/// `conform::storage` does not check them. `docs/using/own-io.md` in the repository shows how to
-/// keep them.
+/// `conform::storage` does not check them. [Your own I/O][own-io] shows how to keep them.
+///
+/// [own-io]: https://docs.rs/synod/latest/synod/manual/using/own_io/index.html
 #[async_trait::async_trait]
 pub trait Storage: Send + Sync {
     /// A record to write.

@@ -19,7 +19,11 @@
 //! ```
 //!
 //! [`Survivor`] makes a backup from the storage of a stopped node. All functions of this module
-//! block. `docs/operating/backup.md` has the procedures, their risks and the format.
+//! block. [Taking and restoring a backup][backup] has the procedures and their risks, and another
+//! page has [the format][backup-format].
+//!
+//! [backup]: https://docs.rs/synod/latest/synod/manual/operating/backup/index.html
+//! [backup-format]: https://docs.rs/synod/latest/synod/manual/internals/backup_format/index.html
 
 mod error;
 mod file;

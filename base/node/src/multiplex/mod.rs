@@ -1,8 +1,11 @@
 //! Many replicated groups on one [`Transport`](synod_core::Transport), with one port and one
 //! connection for each pair of hosts.
 //!
-//! [`Multiplexer::open`] returns the transport for the node of one group. `docs/using/groups.md` has the
-//! costs of a group, and [`MultiplexConfigBuilder`] the limits.
+//! [`Multiplexer::open`] returns the transport for the node of one group.
+//! [The page on shards][groups] has the costs of a group, and [`MultiplexConfigBuilder`] the
+//! limits.
+//!
+//! [groups]: https://docs.rs/synod/latest/synod/manual/using/groups/index.html
 //!
 //! ```
 //! use synod_core::{GroupId, NodeId, mem::MemNetwork};

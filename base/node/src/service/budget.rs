@@ -1,5 +1,7 @@
 //! The budget of the disk: when a snapshot is due early, and which commands and entries have room.
-//! `docs/internals/server.md` has the formulas.
+//! [Inside a server][server] has the formulas.
+//!
+//! [server]: https://docs.rs/synod/latest/synod/manual/internals/server/index.html
 
 use alloc::collections::VecDeque;
 use core::mem;

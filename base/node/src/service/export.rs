@@ -1,4 +1,6 @@
-//! The export of reports to the `metrics` crate. `docs/operating/monitoring.md` lists the names.
+//! The export of reports to the `metrics` crate. [Monitoring][monitoring] lists the names.
+//!
+//! [monitoring]: https://docs.rs/synod/latest/synod/manual/operating/monitoring/index.html
 
 use core::time::Duration;
 

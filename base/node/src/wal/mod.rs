@@ -82,8 +82,10 @@
 //! new segment. So the number of files grows with the records and not with the starts.
 //!
 //! A start deletes obsolete files before it writes anything, and on a full disk also the reserve
-//! and the unused end of the newest segment. `docs/operating/disk.md` in the repository says how much space a
-//! node needs.
+//! and the unused end of the newest segment. [The page on disks][disk] says how much space a node
+//! needs.
+//!
+//! [disk]: https://docs.rs/synod/latest/synod/manual/operating/disk/index.html
 //!
 //! # Torn writes and damage
 //!
