@@ -122,22 +122,6 @@ pub(crate) fn comment_links(tree: &Tree) -> Vec<String> {
     complaints
 }
 
-/// The project has no public host and nothing is published, so a web address with its name would
-/// belong to a stranger.
-pub(crate) fn addresses(tree: &Tree) -> Vec<String> {
-    let mut complaints = Vec::new();
-    for (path, text) in tree.files("", "") {
-        for rest in text.split("https://").skip(1) {
-            let is_end = |c: char| c.is_whitespace() || ")>\"`".contains(c);
-            let address = rest.split(is_end).next().unwrap_or_default();
-            if address.contains("synod") {
-                complaints.push(format!("{path}: {address} is not ours"));
-            }
-        }
-    }
-    complaints
-}
-
 /// Where a link in a document of `dir` leads.
 fn resolve(dir: &str, target: &str) -> String {
     let mut parts: Vec<&str> = dir.split('/').filter(|part| !part.is_empty()).collect();
@@ -181,6 +165,10 @@ fn has_function(tree: &Tree, name: &str) -> bool {
     let Some((file, function)) = name.split_once(".rs::") else {
         return true;
     };
+    // Capitals are placeholders.
+    if file.contains(char::is_uppercase) {
+        return true;
+    }
     let (file, function) = (format!("/{file}.rs"), format!("fn {function}"));
     let mut files = tree.files("", ".rs");
     files.any(|(path, text)| path.ends_with(&file) && text.contains(&function))

@@ -13,6 +13,7 @@ mod folders;
 mod layers;
 mod lexer;
 mod manifests;
+mod manual;
 mod modules;
 mod published;
 mod readmes;
@@ -42,7 +43,7 @@ pub const RULES: &[Rule] = &[
     rule("manifests inherit from the workspace", manifests::inherited),
     rule("unsafe code is forbidden", manifests::unsafe_forbidden),
     rule(
-        "our own dev-dependencies have no version",
+        "our own dev-dependencies name no version",
         manifests::dev_dependencies,
     ),
     rule("default features are small", manifests::default_features),
@@ -83,7 +84,13 @@ pub const RULES: &[Rule] = &[
     rule("links lead somewhere", documents::links),
     rule("the contents list each page", documents::contents),
     rule("doc comments link to no file", documents::comment_links),
-    rule("we name no address for synod", documents::addresses),
+    rule(
+        "our only addresses are pages of the manual",
+        manual::addresses,
+    ),
+    rule("each page becomes a module", manual::pages),
+    rule("published crates link to pages", manual::named_pages),
+    rule("synod links to its own manual", manual::own_links),
     rule("files that are named are there", documents::named_files),
 ];
 

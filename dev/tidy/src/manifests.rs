@@ -63,16 +63,16 @@ pub(crate) fn unsafe_forbidden(tree: &Tree) -> Vec<String> {
     complaints
 }
 
-/// By path and without a version: cargo leaves them out when it packages, so no two crates need each
-/// other to be published first.
+/// By path and without a version, so that cargo leaves them out when it packages. One that a
+/// packaged test or example needs comes from the workspace, which has the only version.
 pub(crate) fn dev_dependencies(tree: &Tree) -> Vec<String> {
     let mut complaints = Vec::new();
     for package in tree.members() {
         for (name, value) in package.dependencies("dev-dependencies") {
             let by_path = value.get("path").is_some() && value.get("version").is_none();
-            if name.starts_with("synod-") && !by_path {
+            if name.starts_with("synod-") && !by_path && !is_workspace(Some(&value)) {
                 complaints.push(format!(
-                    "{}/Cargo.toml: the dev-dependency {name} must have a path and no version",
+                    "{}/Cargo.toml: the dev-dependency {name} must have a path and no version, or `workspace = true`",
                     package.dir
                 ));
             }

@@ -176,13 +176,22 @@ pub(crate) fn changelogs(tree: &Tree) -> Vec<String> {
     complaints
 }
 
-/// One text for both, whose examples are tested.
+/// One text for both, whose examples are tested. Only definitions of links may precede it.
 pub(crate) fn readme_is_docs(tree: &Tree) -> Vec<String> {
     let mut complaints = Vec::new();
     for package in tree.published() {
         let path = package.path("src/lib.rs");
-        let first = tree.text(&path).and_then(|text| text.lines().next());
-        if first != Some(r#"#![doc = include_str!("../README.md")]"#) {
+        let is_text = |line: &&str| {
+            let is_definition = line.starts_with("//! [") && line.contains("]: ");
+            !is_definition && *line != "//!" && !line.starts_with("// ")
+        };
+        let first = tree.text(&path).and_then(|text| text.lines().find(is_text));
+        let wanted = match package.name() {
+            // `examples/job` tests this README, whose programs need a crate that depends on it.
+            "synod-limit" => r#"#![cfg_attr(not(doctest), doc = include_str!("../README.md"))]"#,
+            _ => r#"#![doc = include_str!("../README.md")]"#,
+        };
+        if first != Some(wanted) {
             complaints.push(format!("{path} does not begin with its README"));
         }
     }

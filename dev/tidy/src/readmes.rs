@@ -16,20 +16,31 @@ pub(crate) fn links(tree: &Tree) -> Vec<String> {
         let mut found = Vec::new();
         // Every second part is code, since a fence has an odd number of backticks, too.
         let prose: String = text.split('`').step_by(2).collect();
-        for rest in prose.split(']').skip(1) {
-            let target = rest.strip_prefix('(').and_then(|rest| rest.split_once(')'));
-            match target {
-                Some((target, _)) if target.starts_with("https://") => {}
-                Some((target, _)) if has_heading(text, target) => {}
-                Some((target, _)) => found.push(format!("the link to {target} is dead somewhere")),
-                None => {
-                    let next = rest.lines().next().unwrap_or_default();
-                    found.push(format!("only rustdoc resolves the link before {next:?}"));
-                }
+        let mut targets = Vec::from_iter(definitions(text).map(|(_, target)| target));
+        for (at, _) in prose.match_indices(']') {
+            let label = prose[..at].rsplit('[').next().unwrap_or_default();
+            let rest = &prose[at + 1..];
+            let is_defined = definitions(text).any(|(defined, _)| defined == label);
+            if let Some((target, _)) = rest.strip_prefix('(').and_then(|it| it.split_once(')')) {
+                targets.push(target);
+            } else if !rest.starts_with('[') && !is_defined {
+                let next = rest.lines().next().unwrap_or_default();
+                found.push(format!("only rustdoc resolves the link before {next:?}"));
+            }
+        }
+        for target in targets {
+            if !target.starts_with("https://") && !has_heading(text, target) {
+                found.push(format!("the link to {target} is dead somewhere"));
             }
         }
         found
     })
+}
+
+/// Returns the label and the target of each line `[label]: target`.
+pub(crate) fn definitions(text: &str) -> impl Iterator<Item = (&str, &str)> {
+    text.lines()
+        .filter_map(|line| line.strip_prefix('[')?.split_once("]: "))
 }
 
 /// Only rustdoc hides the lines of an example that begin with `#`.

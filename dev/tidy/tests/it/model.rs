@@ -36,6 +36,9 @@ cargo test --workspace
 See [core](base/core/README.md#a-crate), [the web](https://example.org/) and [an item](synod_core::Machine).
 ";
 
+/// The address of the manual. With its scheme, it would break a rule in this very file.
+const MANUAL: &str = "docs.rs/synod/latest/synod/manual";
+
 /// The README of a published crate.
 fn crate_readme(name: &str) -> String {
     format!(
@@ -54,6 +57,9 @@ async fn main() {{ [1][0]; }}
 ## Its `own` limits
 
 See [above](#its-own-limits), [the web](https://example.org/), `[u8]` and `base/core/README.md`.
+The manual has [a page][io].
+
+[io]: https://{MANUAL}/using/own_io/index.html#the-storage
 "#
     )
 }
@@ -148,6 +154,13 @@ tokio = { version = \"1\", optional = true }
         tree.put(&format!("{dir}/examples/one.rs"), "fn main() {}");
         tree.put(&format!("{dir}/src/lib.rs"), LIB);
     }
+    tree.put("docs/README.md", "[Your own I/O](using/own-io.md)\n");
+    tree.put("docs/using/own-io.md", "## The storage\n");
+    tree.put("servers/synod/manual", "");
+    let front = format!("[manual]: https://{MANUAL}/index.html\n");
+    tree.put("servers/synod/README.md", front);
+    let own_link = format!("//! [manual]: crate::manual\n{LIB}");
+    tree.put("servers/synod/src/lib.rs", own_link);
     let words = "// todo! dbg! #[ignore]\nfn my_todo() { \"unimplemented!()\"; }\n";
     tree.put("base/core/src/words.rs", words);
     let ignored = "#[test]\n#[ignore = \"needs Redis\"]\nfn f() {}\n";

@@ -201,10 +201,10 @@ const CASES: &[Case] = &[
         "bench/servers/Cargo.toml",
     ),
     (
-        "our own dev-dependencies have no version",
+        "our own dev-dependencies name no version",
         |tree| {
-            let circle = "[dev-dependencies]\nsynod-raft = { workspace = true }";
-            tree.put("base/sim/Cargo.toml", manifest("synod-sim", circle));
+            let own = "[dev-dependencies]\nsynod-raft = { path = \"../../raft\", version = \"1\" }";
+            tree.put("base/sim/Cargo.toml", manifest("synod-sim", own));
         },
         "synod-raft must have a path",
     ),
@@ -380,7 +380,7 @@ const CASES: &[Case] = &[
         "base/sim/src/lib.rs:2: a link to ../README.md",
     ),
     (
-        "we name no address for synod",
+        "our only addresses are pages of the manual",
         |tree| {
             replace(
                 tree,
@@ -390,6 +390,80 @@ const CASES: &[Case] = &[
             )
         },
         "example.org/synod is not ours",
+    ),
+    (
+        "our only addresses are pages of the manual",
+        |tree| replace(tree, "base/sim/README.md", "/latest/", "/0.1.0/"),
+        "is not ours",
+    ),
+    (
+        "our only addresses are pages of the manual",
+        |tree| tree.remove("docs/using/own-io.md"),
+        "#the-storage is not a page",
+    ),
+    (
+        "our only addresses are pages of the manual",
+        |tree| replace(tree, "base/sim/README.md", "own_io", "own-io"),
+        "#the-storage is not a page",
+    ),
+    (
+        "our only addresses are pages of the manual",
+        |tree| replace(tree, "docs/using/own-io.md", "The", "A"),
+        "#the-storage is not a heading",
+    ),
+    (
+        "each page becomes a module",
+        |tree| tree.remove("servers/synod/manual"),
+        "must be a symbolic link",
+    ),
+    (
+        "each page becomes a module",
+        |tree| tree.put("docs/using/2pc.md", ""),
+        "docs/using/2pc.md: use only",
+    ),
+    (
+        "each page becomes a module",
+        |tree| tree.put("docs/using.md", ""),
+        "would be one module",
+    ),
+    (
+        "published crates link to pages",
+        |tree| {
+            replace(
+                tree,
+                "base/sim/README.md",
+                "base/core/README",
+                "docs/README",
+            )
+        },
+        "base/sim/README.md:15: link to",
+    ),
+    (
+        "published crates link to pages",
+        |tree| tree.put("raft/src/a.rs", "/// See `docs/README.md`."),
+        "raft/src/a.rs:1: link to",
+    ),
+    (
+        "synod links to its own manual",
+        |tree| {
+            replace(
+                tree,
+                "servers/synod/src/lib.rs",
+                "::manual",
+                "::manual::using",
+            )
+        },
+        "lacks `//! [manual]: crate::manual`",
+    ),
+    (
+        "links of a README work on every site",
+        |tree| replace(tree, "base/sim/README.md", "page][io]", "page][oi]"),
+        "only rustdoc resolves",
+    ),
+    (
+        "links of a README work on every site",
+        |tree| replace(tree, "base/sim/README.md", "[io]: https://", "[io]: ../"),
+        "the link to ../docs.rs",
     ),
     (
         "files that are named are there",
