@@ -68,6 +68,8 @@ def links(site: Path) -> list[str]:
 
     def fault(link: re.Match[str], page: str) -> str | None:
         target = urllib.parse.urlsplit(html.unescape(link["target"]))
+        if target.scheme == "data":
+            return None
         if target.scheme or target.netloc:
             if link["tag"] != "a":
                 return "is loaded from another host"

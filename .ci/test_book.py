@@ -93,7 +93,7 @@ class Links(unittest.TestCase):
         return "\n".join(book_check.links(site))
 
     def test_sound_links_pass(self) -> None:
-        self.assertEqual(self.complaints('<a href="../b.html#limits"><a href="https://example.org/">'), "")
+        self.assertEqual(self.complaints('<a href="../b.html#limits"><a href="https://example.org/"><img src="data:,">'), "")
 
     def test_each_broken_link_is_found(self) -> None:
         self.assertIn("is not there", self.complaints('<a href="b.html">'))
