@@ -9,8 +9,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use synod::futures::future::try_join_all;
-use synod::{Client, ClientBuilder, Protocol, Replicated, Server, ServerBuilder};
+use synod::{Client, ClientBuilder, Protocol, Replicated, Server};
 
 use support::{Outcome, Site};
 
@@ -61,7 +60,7 @@ async fn three_nodes(site: &Site) -> Outcome {
         builder.start(Stock::default())
     });
     // Each start waits for the other nodes, so all must run at once.
-    let servers = try_join_all(starts).await?;
+    let servers = synod::futures::future::try_join_all(starts).await?;
     clients(&site.servers()).await?;
     operate(site, &servers[0]).await?;
     let backup_file = back_up(site).await?;
@@ -69,7 +68,7 @@ async fn three_nodes(site: &Site) -> Outcome {
     restore(backup_file).await
 }
 
-fn settings(site: &Site, machine: u64) -> ServerBuilder {
+fn settings(site: &Site, machine: u64) -> synod::ServerBuilder {
     Server::named("orders", Site::name(machine))
         .peers(site.peers(Site::name))
         .clients(site.client_address(machine))
@@ -209,7 +208,7 @@ async fn numbered_nodes(mut site: Site) -> Outcome {
     restore(recover(&site)?).await
 }
 
-fn numbered_settings(site: &Site, id: u64) -> ServerBuilder {
+fn numbered_settings(site: &Site, id: u64) -> synod::ServerBuilder {
     let peers = site.peers(|id| id);
     let client_address = site.client_address(id);
     let directory = site.path(id);
