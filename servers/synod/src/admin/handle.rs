@@ -29,9 +29,9 @@ use crate::wire::{Operation, Response};
 /// If you reach the cluster only through a forwarded port, that port must lead to the leader.
 ///
 /// ```no_run
-/// # async fn replace() -> Result<(), Box<dyn std::error::Error>> {
+/// # async fn add() -> Result<(), Box<dyn std::error::Error>> {
 /// let admin = synod::ClientBuilder::new("orders", "orders:7001").build_admin()?;
-/// admin.replace(3, 4, "d:7000").await?;
+/// admin.add_named("orders-3").await?;
 /// # Ok(()) }
 /// ```
 #[derive(Clone)]

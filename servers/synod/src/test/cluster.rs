@@ -43,7 +43,7 @@ const WINDOW: usize = 8;
 /// #     fn query(&self, (): &()) -> u64 { self.0 }
 /// # }
 /// # #[tokio::main] async fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// let cluster = synod::test::MemoryCluster::new(3);
+/// let cluster = synod::test::MemoryCluster::named(3);
 /// let mut servers = cluster.start(|_, node| node.start(Sum::default())).await?;
 /// let client = cluster.client().connect::<Sum>().await?;
 /// client.submit(5).await?;
