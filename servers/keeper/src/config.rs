@@ -39,7 +39,7 @@ const STANDALONE: &str = "dataDir=.\nclientPortAddress=127.0.0.1\nclientPort=218
     admin.enableServer=false";
 
 /// The valid settings of a server. [`load`](Self::load) reads them from a `zoo.cfg`, and
-/// [`str::parse`] from the text of one. The [front page](crate#keys) lists the keys.
+/// [`str::parse`] from the text of one. The [front page](crate#settings-1) lists the keys.
 ///
 /// ```
 /// let config: synod_keeper::Config = "dataDir=/data\nclientPort=2181\nticktime=500".parse()?;
