@@ -146,11 +146,9 @@ impl Leader {
             && self.changes.transfer.is_none()
             && !node.membership().is_joint()
             && self.slots.contains(&None);
-        is_steady || self.step_changes(node)
-    }
-
-    #[inline(never)]
-    fn step_changes(&mut self, node: &mut Node) -> bool {
+        if is_steady {
+            return true;
+        }
         let is_committed = node.replica.pipeline.commit() >= self.last_change(node);
         if voters::is_transitional(node) {
             // Every leader does this, also for the change of an earlier one.
