@@ -128,7 +128,12 @@ fn run(bench: &Bench, mut options: Options) -> Result {
         options.sections.extend(bench.pick(all, &all[..1]));
     }
     let cases = Vec::from_iter(Case::all().filter(|it| it.name().contains(&options.only)));
-    synod_bench::ensure!(!cases.is_empty(), "no case contains {:?}", options.only);
+    let all = Vec::from_iter(Case::all().map(|it| it.name())).join(" | ");
+    synod_bench::ensure!(
+        !cases.is_empty(),
+        "--only ({:?}) must be part of a case: {all}",
+        options.only
+    );
     let mut builds = vec![Build::of_checkout()?];
     builds.extend(options.beside.as_deref().map(Build::of).transpose()?);
 

@@ -42,7 +42,9 @@ pub(crate) fn instructions(bench: &Bench, builds: &[Build], cases: &[Case], keep
                     form, work, batch, ..
                 } = case;
                 let name = format!("callgrind.{}.{form}-{work}-{batch}", build.name);
-                fs::write(directory().join(name), profile)?;
+                let path = directory().join(name);
+                fs::write(&path, profile)?;
+                eprintln!("kept {}: {} requests", path.display(), batch * case.batches);
             }
         }
         // Two runs of one build agree within 1 %.
