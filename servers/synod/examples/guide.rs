@@ -54,13 +54,15 @@ async fn main() -> Outcome {
 }
 
 async fn three_nodes(site: &Site) -> Outcome {
+    use synod::futures::future::try_join_all;
+
     let starts = (1..=3).map(|machine| {
         let builder = settings(site, machine);
         let builder = builder.node(|node| node.snapshot_every_entries(100_000));
         builder.start(Stock::default())
     });
     // Each start waits for the other nodes, so all must run at once.
-    let servers = synod::futures::future::try_join_all(starts).await?;
+    let servers = try_join_all(starts).await?;
     clients(&site.servers()).await?;
     operate(site, &servers[0]).await?;
     let backup_file = back_up(site).await?;
