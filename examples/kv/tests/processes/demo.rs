@@ -36,7 +36,7 @@ fn a_short_run_loses_nothing(protocol: &str) {
     assert_eq!(json["lost"], 0);
     assert_eq!(json["duplicated"], 0);
     assert_eq!(json["linearizable"], "yes");
-    assert!(number("acknowledged") > 10.0, "{json}");
+    assert!(number("acknowledged") > 100.0, "{json}");
     assert!(number("failover_ms") > 0.0, "{json}");
     assert!(number("operations_per_second") > 10.0, "{json}");
     let latency = |name: &str| json["latency_ms"][name].as_f64().unwrap();
