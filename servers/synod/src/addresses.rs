@@ -35,7 +35,7 @@ impl FromStr for Addresses {
     type Err = AddressError;
 
     fn from_str(list: &str) -> Result<Self, AddressError> {
-        let all = parse_list(list, |item| {
+        let all = parse_list(list, "1=HOST:PORT, 2=HOST:PORT", |item| {
             parse_item(item).map(|(id, address)| (id.0, address))
         })?;
         Ok(Self(
@@ -51,7 +51,7 @@ pub(crate) type Names = BTreeMap<String, String>;
 
 /// Parses a list of `NAME=HOST:PORT`.
 pub(crate) fn parse_names(list: &str) -> Result<Names, AddressError> {
-    parse_list(list, |item| {
+    parse_list(list, "NAME=HOST:PORT for each node", |item| {
         let error = |error: AddressError| AddressError::new(item, error.rule);
         let parts = item.split_once('=');
         let (name, address) =
@@ -73,9 +73,11 @@ pub(crate) fn parse_name(name: &str) -> Result<String, AddressError> {
     Err(AddressError::new(name, rule))
 }
 
-/// Parses a list in which no node and no address occurs twice.
+/// Parses a list in which no node and no address occurs twice. `form` is the advice for an empty
+/// list.
 fn parse_list<N: Ord + fmt::Display>(
     list: &str,
+    form: &str,
     parse: impl Fn(&str) -> Result<(N, String), AddressError>,
 ) -> Result<BTreeMap<N, String>, AddressError> {
     let mut all = BTreeMap::new();
@@ -98,10 +100,8 @@ fn parse_list<N: Ord + fmt::Display>(
         return Err(AddressError::new(item, rule));
     }
     if all.is_empty() {
-        return Err(AddressError::new(
-            list,
-            "names no node; write 1=HOST:PORT, 2=HOST:PORT",
-        ));
+        let rule = format!("names no node; write {form}");
+        return Err(AddressError::new(list, rule));
     }
     Ok(all)
 }

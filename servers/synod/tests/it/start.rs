@@ -16,6 +16,7 @@ async fn a_bad_setting_is_named_and_creates_nothing() {
             "cluster: \"My Orders\" must have",
         ),
         (Server::builder("orders", 1), "peers: \"\" names no node"),
+        (Server::named("orders", "a"), "no node; write NAME=HOST"),
         (node().peers("2=a:1"), "lacks this node; add 1=HOST:PORT"),
         (node().data(""), "data: is not set"),
         (node().client_memory(256), "256 bytes must be at least 16"),
