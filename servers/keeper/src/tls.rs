@@ -93,6 +93,7 @@ impl Tls {
 
 impl TlsSettings {
     fn load(&self) -> Result<Loaded, String> {
+        #[allow(deprecated, reason = "ring is the provider of synod-node, too")]
         let provider = Arc::new(CryptoProvider {
             cipher_suites: self.suites.clone(),
             ..ring::default_provider()

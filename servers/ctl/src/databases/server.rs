@@ -106,6 +106,7 @@ impl Server {
             None => (SslMode::Disable, RootCertStore::empty()),
         };
         config.ssl_mode(mode);
+        #[allow(deprecated, reason = "ring is the provider of synod-node, too")]
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         let tls = rustls::ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use p12_keystore::{KeyStore, KeyStoreEntry, PrivateKey, PrivateKeyChain};
-use rustls::crypto::ring::default_provider;
+use rustls::crypto::ring;
 use rustls::pki_types::PrivateKeyDer;
 use rustls::{ClientConfig, RootCertStore, SupportedProtocolVersion};
 use synod_testkit::certificates::Holder;
@@ -32,7 +32,8 @@ pub(super) fn tunnel(
 ) -> SocketAddr {
     let mut roots = RootCertStore::empty();
     roots.add(authority.certificate.der().clone()).unwrap();
-    let builder = ClientConfig::builder_with_provider(default_provider().into());
+    #[allow(deprecated, reason = "ring is the provider of synod-node, too")]
+    let builder = ClientConfig::builder_with_provider(ring::default_provider().into());
     let builder = builder.with_protocol_versions(&[version]).unwrap();
     let builder = builder.with_root_certificates(roots);
     let config = match own {
