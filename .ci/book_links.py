@@ -237,12 +237,17 @@ class Book:
 
 
 def localise(book: Book, page: str, address: str) -> str:
-    """Rewrites the links to docs.rs in a page of rustdoc."""
+    """Rewrites the links to docs.rs in a page of rustdoc, and links the files that `synod::manual` can only name."""
 
     def rewrite(link: re.Match[str]) -> str:
         local = book.for_docs_rs(html.unescape(link[1]))
         return f'href="{html.escape(relative(local, address))}"' if local else link[0]
 
+    def link_to_file(mention: re.Match[str]) -> str:
+        local = book.resolve(mention[1], re.sub("</?code>", "`", mention[2]), "README.md")
+        return f'<a href="{html.escape(relative(local, address))}">{mention[2]}</a>' if local else mention[0]
+
+    page = re.sub(r'<abbr title="([^"]+) in the repository">(.*?)</abbr>', link_to_file, page, flags=re.DOTALL)
     return re.sub(rf'href="({DOCS_RS}synod[^"]*)"', rewrite, page)
 
 

@@ -74,6 +74,8 @@ class Pages(unittest.TestCase):
     def test_rustdoc_links_to_the_book(self) -> None:
         page = localise(self.book(""), f'<a href="{MANUAL}/index.html#installing">', "api/synod_lock/index.html")
         self.assertEqual(page, '<a href="../../index.html#installing">')
+        page = localise(self.book(""), '<abbr title="lock/README.md in the repository">locks</abbr>', "api/synod/index.html")
+        self.assertEqual(page, '<a href="../synod_lock/index.html">locks</a>')
 
     def test_a_missing_file_or_function_stops_the_build(self) -> None:
         self.assertRaisesRegex(SystemExit, "is not there", self.book, "[a](gone.md)")
