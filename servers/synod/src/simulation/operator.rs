@@ -291,7 +291,7 @@ impl Operator {
         }
     }
 
-    /// Follows "Replacing a machine or a lost disk".
+    /// Follows "Replacing a node or its lost disk".
     fn renew(&mut self, node: usize) {
         if self.is_numbered() {
             self.last_number += 1;

@@ -383,7 +383,7 @@ impl Operator {
         true
     }
 
-    /// Follows "Recovering from the loss of most volumes".
+    /// Follows "Recovering a quorum that is lost for good".
     fn recover(&mut self) {
         let protocol = self.world.kernel.script.protocol;
         let ranks = (0..self.nodes.len()).filter_map(|node| {
