@@ -162,6 +162,7 @@ impl Addressed {
 }
 
 #[cfg(test)]
+#[cfg(feature = "lock")]
 mod tests {
     use super::*;
 
