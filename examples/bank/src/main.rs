@@ -35,9 +35,6 @@ const USAGE: &str =
 demo and bench start their own servers; create, teller and status read POSTGRES_URL and MYSQL_URL,
 and STORE_SERVERS if the log is on three nodes of `store`";
 
-const NEEDS_NAME: &str = "a node has a name instead of a number: give it one such as bank-1, \
-    write PEERS as NAME=HOST:PORT, and leave out --found; the node continues with its directory";
-
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {
     let arguments = Vec::from_iter(
@@ -71,15 +68,14 @@ async fn until_signal(arguments: &[&str]) -> Result {
 async fn run(arguments: &[&str]) -> Result {
     match arguments {
         ["demo", words @ ..] => demo::run(options(words)?).await,
-        ["store", name, ..] if name.parse::<u64>().is_ok() => Err(NEEDS_NAME.into()),
-        ["store", name, peers, clients, directory, flags @ ..]
-            if matches!(flags, [] | ["--join"]) =>
-        {
-            let server = Server::named("bank", *name)
-                .peers(peers)
-                .clients(*clients)
-                .data(directory)
-                .join(flags == ["--join"]);
+        ["store", name, peers, clients, directory, flags @ ..] => {
+            let node = match (name.parse(), flags) {
+                (Err(_), [] | ["--join"]) => Server::named("bank", *name).join(!flags.is_empty()),
+                // The command line of 0.1.3, for a numbered node.
+                (Ok(id), [] | ["--found"]) => Server::builder("bank", id).found(!flags.is_empty()),
+                _ => return Err(USAGE.into()),
+            };
+            let server = node.peers(peers).clients(*clients).data(directory);
             Ok(server.start(Records::default()).await?.stopped().await?)
         }
         ["bench"] => bench::run().await,

@@ -21,8 +21,7 @@ use synod_id::{Kind, Layout, Reservation, Seats, Snowflake, TokioClock};
 
 type Outcome<T = ()> = Result<T, Box<dyn std::error::Error>>;
 
-const NEEDS_NAME: &str = "a node has a name instead of a number: give it one such as ids-1, \
-    write PEERS as NAME=HOST:PORT, and leave out --found; the node continues with its directory";
+const USAGE: &str = "usage: id_service NAME PEERS DIRECTORY HTTP_ADDRESS [--join]";
 
 enum Order {}
 
@@ -33,20 +32,23 @@ impl Kind for Order {
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Outcome {
     let arguments = Vec::from_iter(std::env::args().skip(1));
-    let (name, peers, directory, address, joins) = match &arguments[..] {
+    let (name, peers, directory, address, flag) = match &arguments[..] {
         [] => return demo::run(),
-        [name, ..] if name.parse::<u64>().is_ok() => return Err(NEEDS_NAME.into()),
-        [name, peers, directory, address] => (name, peers, directory, address, false),
-        [name, peers, directory, address, flag] if flag == "--join" => {
-            (name, peers, directory, address, true)
-        }
-        _ => return Err("usage: id_service NAME PEERS DIRECTORY HTTP_ADDRESS [--join]".into()),
+        [name, peers, directory, address] => (name, peers, directory, address, None),
+        [name, peers, directory, address, flag] => (name, peers, directory, address, Some(&**flag)),
+        _ => return Err(USAGE.into()),
     };
-    let server = Server::named("ids", name)
+    let node = match (name.parse(), flag) {
+        (Err(_), None | Some("--join")) => Server::named("ids", name)
+            .join(flag.is_some())
+            .replace_lost(true),
+        // The command line of 0.1.3, for a numbered node.
+        (Ok(id), None | Some("--found")) => Server::builder("ids", id).found(flag.is_some()),
+        _ => return Err(USAGE.into()),
+    };
+    let server = node
         .peers(peers)
         .data(directory)
-        .join(joins)
-        .replace_lost(true)
         .start(Records::default())
         .await?;
     server.ready(Duration::from_secs(30)).await?;

@@ -41,8 +41,8 @@ fn main() -> ExitCode {
             excerpts::the_readme_has_these_excerpts,
         ),
         trials::plain(
-            "a_node_with_a_number_is_told_to_take_a_name",
-            a_node_with_a_number_is_told_to_take_a_name,
+            "a_node_with_a_number_founds_nothing_unasked",
+            a_node_with_a_number_founds_nothing_unasked,
         ),
     ];
     let parts =
@@ -70,10 +70,11 @@ fn trial(savings: Savings, name: &str, test: impl FnOnce() + Send + 'static) -> 
     )
 }
 
-fn a_node_with_a_number_is_told_to_take_a_name() {
+fn a_node_with_a_number_founds_nothing_unasked() {
     let mut program = Command::new(env!("CARGO_BIN_EXE_synod-bank"));
-    program.args("store 1 1=127.0.0.1:7000 127.0.0.1:7001 data --found".split(' '));
-    Outcome::of(&mut program).complains(1, "a name instead of a number");
+    let directory = tempfile::tempdir().unwrap();
+    program.args(["store", "1", "1=127.0.0.1:1", "127.0.0.1:0"]);
+    Outcome::of(program.arg(directory.path())).complains(1, "has no data");
 }
 
 /// The tests share their machine, so recovery gets more than its stated time.
