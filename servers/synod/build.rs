@@ -27,12 +27,14 @@ const LINTS: &str = "#![allow(rustdoc::bare_urls, rustdoc::invalid_html_tags, \
     rustdoc::invalid_rust_codeblocks, rustdoc::redundant_explicit_links)]";
 
 fn main() {
-    // A checkout on Windows may have a plain file in place of the link `manual`.
+    // A checkout on Windows may have a plain file in place of the link `manual`. Above a vendored
+    // copy of such a checkout, `docs` belongs to another project.
     let places = [
         PathBuf::from("manual"),
         ["..", "..", "docs"].iter().collect(),
     ];
-    let root = places.into_iter().find(|place| place.is_dir());
+    let is_ours = |place: &PathBuf| place.join("internals/replica.md").is_file();
+    let root = places.into_iter().find(is_ours);
 
     println!("cargo::rerun-if-env-changed={WATCH}");
     if let (Some(root), Some(_)) = (&root, env::var_os(WATCH)) {
