@@ -99,7 +99,7 @@ def find_mdbook(tools: Path) -> str | Path:
 def document() -> None:
     """Runs rustdoc as the stage `doc` does, but a warning of a later Rust does not stop a reader."""
     as_on_docs_rs = {"RUSTDOC": str(ROOT / ".ci/rustdoc.sh"), "RUSTDOCFLAGS": "--cfg docsrs"} if os.name == "posix" else {}
-    options = ["--workspace", "--no-deps", "--all-features", "--lib", "--config=profile.dev.package.synod.debug=false"]
+    options = ["--workspace", "--no-deps", "--all-features", "--lib", "--config=profile.dev.package.synod.debug=1"]
     run("cargo", "doc", *options, SYNOD_WATCH_MANUAL="1", **as_on_docs_rs)
 
 

@@ -165,7 +165,7 @@ stage_doc() {
     # With an example, foreign crates have the features of the tests, and clippy has checked them.
     # Another profile gives `synod` a run of its build script that no other stage shares, so the variable rebuilds nothing there.
     SYNOD_WATCH_MANUAL=1 RUSTDOC=$PWD/.ci/rustdoc.sh RUSTDOCFLAGS='--cfg docsrs -D warnings' \
-        cargo doc --workspace --no-deps --all-features --config profile.dev.package.synod.debug=false \
+        cargo doc --workspace --no-deps --all-features --config profile.dev.package.synod.debug=1 \
         --lib "${programs[@]/#/--bin=}" --example outage
     # Each page of the manual is a module of `synod`.
     for page in $(cd docs && find . -name '*.md' | sed 's/\.md$//; s/README$//; s/-/_/g'); do

@@ -39,6 +39,9 @@ jobs:
       fail-fast: false
       matrix:
         stages: ${{ fromJSON(needs.plan.outputs.jobs) }}
+    env:
+      # The sandbox of this image's `chromium` does not start.
+      SYNOD_BROWSER: google-chrome
     steps:
       - uses: actions/checkout@v4
         with:
@@ -102,6 +105,8 @@ jobs:
     environment:
       name: github-pages
       url: ${{ steps.deploy.outputs.page_url }}
+    env:
+      SYNOD_BROWSER: google-chrome
     steps:
       - uses: actions/checkout@v4
       - uses: mamba-org/setup-micromamba@v2
