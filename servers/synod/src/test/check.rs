@@ -125,7 +125,9 @@ pub fn check_with<S: Replicated<Command: Debug, Response: Debug>>(
     let replay = |steps: &[Step], restarts| replay::run(&initial, steps, restarts);
     // Most faults show without the wait for the next second.
     let prompt = find(&replay, histories[..4].to_vec(), BRIEF);
-    if let Some(failure) = prompt.or_else(|| find(&replay, histories, LONG)) {
+    // Two faulty nodes may agree by chance, for example on the order of a small `HashSet`.
+    let thrice = histories.iter().cycle().take(3 * histories.len()).cloned();
+    if let Some(failure) = prompt.or_else(|| find(&replay, thrice, LONG)) {
         let (report, trace) = shrink(&replay, failure).report(&replay);
         eprintln!("{}", Trace { seed, ..trace }.save_page());
         panic!("with seed {seed}, this history fails:\n{report}");
