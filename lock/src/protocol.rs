@@ -126,6 +126,14 @@ pub enum Outcome {
     Leases(Vec<LeaseInfo>),
 }
 
+impl Outcome {
+    /// Returns the answer to an acquisition that must wait for the leases that a restore has lost.
+    pub(crate) fn blocked_by_restore(retry_after: Duration) -> Self {
+        let by = "a possible holder from before the restore".into();
+        Self::Blocked { by, retry_after }
+    }
+}
+
 /// A message of a server to an owner, outside of an answer. It may be lost, late or repeated.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub struct Notice {

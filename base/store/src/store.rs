@@ -4,6 +4,7 @@ use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::time::Duration;
 
 use bytes::Bytes;
 use futures::stream::BoxStream;
@@ -73,6 +74,20 @@ pub trait Store: Send + Sync + 'static {
     #[doc(hidden)]
     async fn last_restore(&self) -> Result<Option<u64>, StoreError> {
         Ok(None)
+    }
+
+    /// Works as `write` does, for a value that grants a lease of this length. After a restore, a
+    /// store may instead return how long the lease must still wait for those that were lost. Only
+    /// the stores of this project override it.
+    #[doc(hidden)]
+    async fn write_lease(
+        &self,
+        name: &str,
+        expected: u64,
+        value: Bytes,
+        _length: Duration,
+    ) -> Result<Result<bool, Duration>, StoreError> {
+        self.write(name, expected, value).await.map(Ok)
     }
 }
 

@@ -124,22 +124,37 @@ impl<S: LockStore> Versioned<S> {
         let (mut state, now, version) = self.read(name).await?;
         let before = state.clone();
         let mut results = Vec::new();
-        let mut has_granted = false;
+        // The position of the granted request among the results, and its time-to-live.
+        let mut grant = None;
         batch.retain(|(request, sender)| {
+            let ttl = match &request.operation {
+                Operation::Acquire(terms) => Some(terms.ttl),
+                _ => None,
+            };
             // The version is the token, so a write has room for one grant.
-            let is_surplus = has_granted && matches!(request.operation, Operation::Acquire(_));
-            if is_surplus || sender.is_canceled() {
+            if grant.and(ttl).is_some() || sender.is_canceled() {
                 return false;
             }
             let applied = state.apply(now, version, request);
-            has_granted |= matches!(applied.outcome, Outcome::Granted(token) if token.0 == version);
+            if matches!(applied.outcome, Outcome::Granted(token) if token.0 == version) {
+                grant = ttl.map(|ttl| (results.len(), ttl));
+            }
             results.push(applied);
             true
         });
         let value = state.to_bytes();
-        // A grant uses up its token, even if a release in the same batch has undone it.
-        let is_needless = state == before && !has_granted;
-        let is_stored = is_needless || self.store.write(name, version - 1, value).await?;
+        let is_stored = match (grant, self.store.as_store()) {
+            (None, _) if state == before => true,
+            (Some((position, ttl)), Some(store)) => {
+                let written = store.write_lease(name, version - 1, value, ttl).await;
+                match written.map_err(ServerError::from_store)? {
+                    Ok(is_stored) => is_stored,
+                    Err(rest) => return Ok(postpone(results, position, rest)),
+                }
+            }
+            // A grant uses up its token, even if a release in the same batch has undone it.
+            (Some(_) | None, _) => self.store.write(name, version - 1, value).await?,
+        };
         if is_stored && !self.has_clock() {
             self.age(name, &mut state);
         }
@@ -255,6 +270,18 @@ impl<S: LockStore> Versioned<S> {
         let why = format!("other clients have changed {name:?} during {MAX_CONFLICTS} attempts");
         Err(Unknown(why))
     }
+}
+
+/// Returns the results of a batch whose grant at `position` must wait after a restore of the store.
+/// Nothing was written, so the other requests are repeated.
+fn postpone(results: Vec<Applied>, position: usize, rest: Duration) -> Vec<Attempt> {
+    let mut attempts = Vec::from_iter(results.into_iter().map(|applied| Ok((applied, false))));
+    let blocked = Applied {
+        outcome: Outcome::blocked_by_restore(rest),
+        wake: Vec::new(),
+    };
+    attempts[position] = Ok((blocked, true));
+    attempts
 }
 
 #[async_trait::async_trait]

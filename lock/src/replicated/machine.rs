@@ -103,11 +103,31 @@ impl LockMachine {
         leases.any(|lease| lease.token() == Some(token))
     }
 
-    /// Returns the number of holders and waiters. For `synod`, as are the next two methods.
+    /// Returns the number of holders and waiters. For `synod`, as are the next four methods.
     #[doc(hidden)]
     #[must_use]
     pub const fn leases(&self) -> usize {
         self.table.leases()
+    }
+
+    /// Returns the length of each lease.
+    #[doc(hidden)]
+    pub fn lease_lengths(&self) -> impl Iterator<Item = Duration> {
+        let leases = self.table.after("").flat_map(|(_, lock)| &lock.leases);
+        leases.map(|lease| lease.length)
+    }
+
+    /// Returns the time-to-live in a command, if that is an acquisition.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn requested_ttl(command: &Bytes) -> Option<Duration> {
+        match Command::decode_all(command.clone()) {
+            Ok(Command::Request(Request {
+                operation: Operation::Acquire(terms),
+                ..
+            })) => Some(terms.ttl),
+            _ => None,
+        }
     }
 
     /// Ends all grants at the entry `index`, because later entries that may have ended them are lost.
@@ -141,10 +161,7 @@ impl LockMachine {
         if let Operation::Acquire(terms) = &request.operation
             && let Some(since_loss) = self.since_loss.filter(|it| *it < terms.ttl)
         {
-            let blocked = Outcome::Blocked {
-                by: "a possible holder from before the restore".into(),
-                retry_after: terms.ttl - since_loss,
-            };
+            let blocked = Outcome::blocked_by_restore(terms.ttl - since_loss);
             return Response::Done((blocked, Vec::new()));
         }
         let Position { now, index } = self.position;

@@ -22,8 +22,8 @@ use crate::time::UnixTime;
 /// The most worker numbers that one attempt reads.
 const MAX_TRIED: u32 = 1024;
 
-/// The most by which a wait after a restore grows if the store's time is ahead of this clock.
-const MAX_SKEW: Duration = Duration::from_mins(1);
+/// The shortest pause during the wait after a restore. The store counts that time in steps.
+const RESTORE_PAUSE: Duration = Duration::from_millis(100);
 
 /// The settings of [`Seats`](super::Seats).
 #[derive(Clone)]
@@ -91,27 +91,8 @@ impl Seat {
         .await
     }
 
-    /// Waits until the leases have ended that a restore of the store may have lost. They are taken
-    /// to be as long as this one.
-    async fn outwait_lost_leases(&self, task: &Task) -> Result<(), ReserveError> {
-        let Settings { access, .. } = &self.settings;
-        if let Some(restored) = access.last_restore().await? {
-            let longest = self.settings.reservation + 2 * BURST;
-            let rest = (restored + longest).since(self.settings.now());
-            let rest = rest.min(longest + MAX_SKEW);
-            let now = access.clock.now();
-            if !rest.is_zero() {
-                let cause = format!("waits {rest:.0?} for leases that a restore may have lost");
-                task.incident(now, "store_restored", cause);
-                access.clock.sleep_until(now + rest).await;
-            }
-        }
-        Ok(())
-    }
-
     /// Takes the first free worker number, beginning with the last one or a random one.
     async fn take(&self, task: &Task) -> Result<(Worker, WorkerRecord), ReserveError> {
-        self.outwait_lost_leases(task).await?;
         let (workers, random) = (self.layout.workers(), random());
         let held = self.held.as_ref().map(|(worker, _)| *worker);
         let first = (self.settings.worker.or(held)).map_or(random as u16, |worker| worker.0);
@@ -134,13 +115,14 @@ impl Seat {
     }
 
     /// Takes one worker number, or returns for how long it is reserved. A fixed number is taken from the end of that time.
+    /// After a restore of the store, it first waits for the leases that the store may have lost.
     async fn take_number(
         &self,
         worker: Worker,
         nonce: u64,
         task: &Task,
     ) -> Result<Result<WorkerRecord, Duration>, ReserveError> {
-        self.update(worker, |token, stored| {
+        let decide = |token, stored: Option<WorkerRecord>| {
             let wanted = self.wanted_start()?;
             let from = (stored.as_ref()).map_or(wanted, |stored| stored.first_free(wanted));
             // The record cannot tell which of two clocks is wrong. Following the later one would
@@ -162,8 +144,23 @@ impl Seat {
             };
             let record = WorkerRecord::grant(stored.as_ref(), holder, self.lease_from(from));
             Ok(Change::Write(record.to_string(), Ok(record)))
-        })
-        .await
+        };
+
+        let Settings { access, .. } = &self.settings;
+        let key = WorkerRecord::key(&self.name, worker);
+        let length = Some(self.settings.reservation + 2 * BURST);
+        loop {
+            let update = access.update_lease(&key, WorkerRecord::parse, length, &decide);
+            let rest = match update.await? {
+                Ok(outcome) => return Ok(outcome),
+                Err(rest) => rest.max(RESTORE_PAUSE),
+            };
+            let now = access.clock.now();
+            let cause = format!("waits {rest:.0?} for leases that a restore may have lost");
+            task.failed(now, cause);
+            access.clock.sleep_until(now + rest).await;
+            task.idle();
+        }
     }
 
     async fn update<T>(

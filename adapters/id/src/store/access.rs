@@ -13,7 +13,6 @@ use super::interface::Store;
 use crate::error::{InvalidSetting, ReserveError, StoreError};
 use crate::is_planted;
 use crate::sync::random;
-use crate::time::UnixTime;
 
 /// The start of every value. A line end follows the content, so a truncated number is not read as a smaller one.
 const FORMAT: &str = "synod-id 1 ";
@@ -44,9 +43,9 @@ impl Access {
         }
     }
 
-    /// Waits for a store that is starting, and returns when it has last lost writes, if it knows.
-    pub(crate) async fn last_restore(&self) -> Result<Option<UnixTime>, StoreError> {
-        Ok(self.store.last_restore().await?.map(UnixTime::from_millis))
+    /// Waits for a store that is starting.
+    pub(crate) async fn await_start(&self) -> Result<(), StoreError> {
+        self.store.last_restore().await.map(drop)
     }
 
     /// Returns the version of a record, and its content if it has any.
@@ -77,14 +76,28 @@ impl Access {
         parse: fn(&str) -> Option<R>,
         decide: impl Fn(u64, Option<R>) -> Result<Change<T>, ReserveError>,
     ) -> Result<T, ReserveError> {
+        let outcome = self.update_lease(key, parse, None, decide).await?;
+        Ok(outcome.expect("only a lease waits"))
+    }
+
+    /// Works as [`update`](Self::update) does, for a write that grants a lease of this length.
+    /// Returns `Ok(Err(_))` with the time that the lease must still wait after a restore of the store.
+    pub(crate) async fn update_lease<R, T>(
+        &self,
+        key: &str,
+        parse: fn(&str) -> Option<R>,
+        length: Option<Duration>,
+        decide: impl Fn(u64, Option<R>) -> Result<Change<T>, ReserveError>,
+    ) -> Result<Result<T, Duration>, ReserveError> {
         for conflicts in 0..MAX_CONFLICTS {
             let (version, content) = self.read(key, parse).await?;
             let (content, result) = match decide(version, content)? {
-                Change::Keep(result) => return Ok(result),
+                Change::Keep(result) => return Ok(Ok(result)),
                 Change::Write(content, result) => (content, result),
             };
-            if self.write(key, version, &content).await? {
-                return Ok(result);
+            let written = self.write(key, version, &content, length).await?;
+            if written != Ok(false) {
+                return Ok(written.map(|_| result));
             }
             let pause = CONFLICTS.delay_from(Duration::ZERO, conflicts, random());
             self.clock.sleep_until(self.clock.now() + pause).await;
@@ -93,11 +106,23 @@ impl Access {
         Err(StoreError::Unreachable(why).into())
     }
 
-    async fn write(&self, key: &str, expected: u64, content: &str) -> Result<bool, StoreError> {
-        let write = self.store.write(key, expected, seal(content));
+    async fn write(
+        &self,
+        key: &str,
+        expected: u64,
+        content: &str,
+        lease: Option<Duration>,
+    ) -> Result<Result<bool, Duration>, StoreError> {
+        let (store, value) = (&self.store, seal(content));
+        let write = async {
+            match lease {
+                Some(length) => store.write_lease(key, expected, value, length).await,
+                None => store.write(key, expected, value).await.map(Ok),
+            }
+        };
         match self.within(write, StoreError::Unknown).await {
-            Ok(false) if is_planted!(TrustConflict) => Ok(true),
-            Err(StoreError::Unknown(_)) if is_planted!(TrustUnknown) => Ok(true),
+            Ok(Ok(false)) if is_planted!(TrustConflict) => Ok(Ok(true)),
+            Err(StoreError::Unknown(_)) if is_planted!(TrustUnknown) => Ok(Ok(true)),
             result => result,
         }
     }

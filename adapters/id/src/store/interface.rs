@@ -2,6 +2,7 @@
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
+use core::time::Duration;
 
 use crate::error::StoreError;
 
@@ -26,6 +27,18 @@ pub trait Store: Send + Sync + 'static {
     #[doc(hidden)]
     async fn last_restore(&self) -> Result<Option<u64>, StoreError> {
         Ok(None)
+    }
+
+    /// Works as the method of [`synod_store::Store`] does.
+    #[doc(hidden)]
+    async fn write_lease(
+        &self,
+        key: &str,
+        expected: u64,
+        value: Vec<u8>,
+        _length: Duration,
+    ) -> Result<Result<bool, Duration>, StoreError> {
+        self.write(key, expected, value).await.map(Ok)
     }
 }
 

@@ -8,6 +8,7 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 #[cfg(not(feature = "lock"))]
 use core::convert::identity as store_error;
+use core::time::Duration;
 use std::path::Path;
 
 // Every `synod_store::Store` is a `LockStore`, so the feature `lock` only adds implementations.
@@ -85,6 +86,21 @@ macro_rules! store {
                     return Ok(None);
                 };
                 synod_store::Store::last_restore(store).await
+            }
+
+            async fn write_lease(
+                &self,
+                key: &str,
+                expected: u64,
+                value: Vec<u8>,
+                length: Duration,
+            ) -> Result<Result<bool, Duration>, StoreError> {
+                let store = &(*self)$(.$field)?;
+                #[cfg(feature = "lock")]
+                let Some(store) = Shared::as_store(store) else {
+                    return Store::write(self, key, expected, value).await.map(Ok);
+                };
+                synod_store::Store::write_lease(store, key, expected, value.into(), length).await
             }
         }
     };
