@@ -214,6 +214,14 @@ pub(crate) enum Log {
     Verify(Directory),
     /// Print a line for each entry; the last ones may be uncommitted
     Dump(DumpArgs),
+    /// Make the only voter begin a new cluster at its next start, after its directory was put back from a copy
+    Recover {
+        #[command(flatten)]
+        directory: Directory,
+        /// Accept the loss of the writes that were acknowledged after the copy
+        #[arg(long, required = true)]
+        accept_data_loss: bool,
+    },
 }
 
 #[derive(Args, Debug)]

@@ -1,4 +1,4 @@
-//! The directory of a stopped node, and the command `log verify`.
+//! The directory of a stopped node, and the commands `log verify` and `log recover`.
 
 use std::error::Error;
 use std::path::Path;
@@ -121,6 +121,21 @@ pub(crate) fn verify(data: &Path, open: Option<OpenStorage>) -> Result<(), Strin
         );
     }
     print_line(&format!("ok: {read}"));
+    Ok(())
+}
+
+/// Orders the only voter to recover at its next start.
+pub(crate) fn recover(data: &Path, open: Option<OpenStorage>) -> Result<(), String> {
+    // The inspection keeps the node from starting before the order is stored.
+    let log = inspect(data, open)?;
+    let stored = with_protocol!(protocol(&log)?, P => P::examine(log.contents()));
+    let stored = stored.map_err(|error| error.to_string())?;
+    let stored = stored.ok_or_else(|| format!("{data:?} has no log"))?;
+    synod::order_recovery(data, &stored)?;
+    print_line(&format!(
+        "node {} becomes a new cluster at its next start",
+        of_directory(data).labels().word(stored.node)
+    ));
     Ok(())
 }
 

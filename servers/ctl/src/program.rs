@@ -151,6 +151,9 @@ impl Program {
                 let done = tokio::task::spawn_blocking(move || match command {
                     Log::Verify(directory) => Ok(directory::verify(directory.path(), open)?),
                     Log::Dump(args) => dump::run(&args, describe, open),
+                    Log::Recover { directory, .. } => {
+                        Ok(directory::recover(directory.path(), open)?)
+                    }
                 });
                 done.await.map_err(|error| error.to_string())??;
             }

@@ -98,6 +98,8 @@ pub use error::{RequestError, StartError};
 pub use failure::FailureKind;
 pub use feed::{Applied, FeedError};
 pub use replicated::{Replicated, Typed};
+#[doc(hidden)]
+pub use server::order_recovery;
 pub use server::{Event, LogLine, Protocol, Server, ServerBuilder};
 pub use status::{NodeDetails, NodeStatus, PeerDetails, Roster, RosterEntry};
 pub use synod_core::{LogIndex, NodeId, ReadLevel, Role, SessionToken};

@@ -28,6 +28,7 @@ mod start;
 pub use builder::ServerBuilder;
 pub use directory::of_directory;
 pub use event::Event;
+pub use majority_recovery::order_recovery;
 pub use protocol::Protocol;
 pub use report_settings::advise;
 pub use reporter::LogLine;

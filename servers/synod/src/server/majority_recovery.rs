@@ -6,11 +6,13 @@
 use std::error::Error;
 use std::fs;
 use std::io;
+use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
 use futures::executor::block_on;
 use synod_core::replicated_log::{LogRecord, Restored, SnapshotSource};
+use synod_core::replication::StoredNode;
 use synod_core::{Chunks, LogIndex, LogStorage, StateMachine, StateMachineError};
 use synod_node::backup::{self, BackupError, Restoration, RestoreOptions, Survivor};
 use synod_node::wal::Inspection;
@@ -20,15 +22,16 @@ use synod_store::system::{remove_file, sync_directory};
 use synod_zab::Zab;
 
 use super::builder::Settings;
-use super::directory::{log_files, stored_wording};
+use super::directory::{log_files, of_directory, read_announcement, stored_wording};
 use super::event::Event;
 use super::own_storage;
 use super::protocol::{ProtocolConfig, examine};
 use crate::engine::Engine;
 use crate::error::StartError;
 use crate::files::{DataDirectory, OWN_STORAGE};
-use crate::recovery_order::{BACKUP, Step};
+use crate::recovery_order::{BACKUP, Order, Step};
 use crate::runtime::lock;
+use crate::system::for_owner_of;
 
 /// Replaces the log by that of a new cluster with the voter in `config`. Returns the new content of the storage, and the
 /// state machine, which the start then restores from that. This function blocks.
@@ -54,6 +57,38 @@ pub(super) fn rebuild(
     let state = Arc::into_inner(state).expect("the backup has ended");
     let state = state.into_inner().unwrap_or_else(PoisonError::into_inner);
     Ok((restored, state))
+}
+
+/// Stores the order to recover in the directory of a stopped node that is the only voter. Such a
+/// node would serve its outdated state before it could take an order. For `synod-ctl`.
+///
+/// # Errors
+///
+/// A message for the operator.
+pub fn order_recovery(directory: &Path, node: &StoredNode) -> Result<(), String> {
+    let labels = of_directory(directory).labels().clone();
+    if node.voters != [node.node] {
+        return Err(format!(
+            "this command is for a cluster with one voter, and this one has {}; start this node, \
+             start the other voters with empty directories, and run `members recover`",
+            labels.list(&node.voters)
+        ));
+    }
+    let data = DataDirectory {
+        path: directory.into(),
+        memory: None,
+    };
+    if read_announcement(&data).is_none_or(|it| it.own.name.is_none()) {
+        let why = "this node has no name; make a backup from its directory, and restore that";
+        return Err(why.into());
+    }
+    let order = Order {
+        survivor: node.node,
+        emptied: Vec::new(),
+        through: None,
+    };
+    let store = || (order.store(directory)).map_err(|why| StartError::directory(&data, why));
+    for_owner_of(directory, store).map_err(|why| why.to_string())
 }
 
 /// Deletes a write-ahead log whose files an earlier release has begun to replace by those in
