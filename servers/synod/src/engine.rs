@@ -28,7 +28,7 @@ use synod_core::session::{Admission, SessionCommand, SessionResponse, SessionTab
 use synod_core::{Chunks, ClusterId, Decode as _, Encode as _, LogIndex, NodeId};
 
 use crate::api::Step;
-use crate::builtin::{Addressed, FENCED};
+use crate::builtin::{Addressed, FENCED, ServiceControl};
 use crate::durable::Result;
 use crate::encoding::{describe, failure};
 use crate::failure::{LACKS_IMPORT, as_text};
@@ -62,7 +62,6 @@ pub(crate) struct Engine {
     node: Option<NodeId>,
     sessions: SessionTable,
     pub(crate) shared: Arc<Shared>,
-    is_durable: bool,
     /// The last entry that the database has committed.
     stored: LogIndex,
     batch: Batch,
@@ -101,8 +100,8 @@ impl Engine {
                 records.set_own_origin(Some(stored::origin(&*app)?));
             }
         }
-        let shared = Arc::default();
-        let hosted = Hosted::load(&shared, &mut records, is_durable)?;
+        let shared = Shared::new(is_durable);
+        let hosted = Hosted::load(&shared, &mut records)?;
         let engine = Self {
             views: queries::start(&shared, app.views()?, stored),
             app,
@@ -111,7 +110,6 @@ impl Engine {
             node: None,
             sessions,
             shared,
-            is_durable,
             stored,
             batch: Batch::None,
             history,
@@ -134,6 +132,15 @@ impl Engine {
         let own = self.shared.lock().records.own_origin();
         let own = own.filter(|_| self.stored == LogIndex::START);
         own.map_or(Ok(None), |own| stored::copy(own, &*self.app, &self.shared))
+    }
+
+    /// Treats the database as one that has applied no entry, so that the node replaces its content
+    /// by the snapshot.
+    pub(crate) fn disregard_database(&mut self) {
+        self.stored = LogIndex::START;
+        let mut queries = lock(&self.shared.queries);
+        queries.committed = LogIndex::START;
+        queries.committing = LogIndex::START;
     }
 
     fn settle_origin(&mut self, cluster: Origin) -> Result<()> {
@@ -184,6 +191,8 @@ impl Engine {
             records.set_suspect(own, self.options.divergence != Divergence::Report);
         }
         self.shared.version.store(records.version(), Relaxed);
+        let has_format_2 = records.format_2_since().is_some();
+        self.shared.has_format_2.store(has_format_2, Relaxed);
         self.shared.clock.store(self.sessions.clock(), Relaxed);
         self.shared.change(|state| state.records = records);
         self.update_isolation();
@@ -314,6 +323,12 @@ impl Engine {
                 "an operator has had it skipped, so it has changed nothing",
             ));
         }
+        if let Some(control) = ServiceControl::parse(command).filter(|_| self.app.is_typed()) {
+            // Without `step`, so that the mere passing of time causes no comparison.
+            let at = (index, self.sessions.clock());
+            self.hosted.control(&self.shared, at, control);
+            return Ok(Bytes::new());
+        }
         match Addressed::parse(command).filter(|_| self.app.is_typed()) {
             None => self.run_own(index, command),
             Some(Addressed::Service(service, inner)) => {
@@ -397,7 +412,7 @@ impl Engine {
 
     fn commit(&mut self, through: LogIndex) -> Result<()> {
         // A database that is refused at the first command must stay without records, for an import.
-        let is_untouched = self.is_durable && self.stored == LogIndex::START;
+        let is_untouched = self.shared.is_durable && self.stored == LogIndex::START;
         if matches!(
             (&self.batch, is_untouched),
             (Batch::Void, _) | (Batch::None, true)
@@ -410,7 +425,7 @@ impl Engine {
             old_entries::mark_stored(&self.shared, through, &self.options.skipped);
         }
         let mut changes = BTreeMap::new();
-        if self.is_durable {
+        if self.shared.is_durable {
             if matches!(self.batch, Batch::Restored) {
                 let void = self.app.records()?.into_iter().flatten();
                 changes.extend(void.map(|(key, _)| (key, None)));

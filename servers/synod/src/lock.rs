@@ -28,7 +28,8 @@
 //! # Ok(()) }
 //! ```
 //!
-//! - A token grows with the index of its entry, so tokens grow through failovers and restarts.
+//! - A token grows with the index of its entry, so tokens grow through failovers and restarts. They
+//!   begin at the time of the first command in microseconds, so store them in 64 bits.
 //! - A holder keeps its lock through an outage that is shorter than about half of its time-to-live. [`replicated`] explains
 //!   when the lease of a failed holder ends, and has the limits. While any lease exists, the log gets ten ticks a second.
 //! - Waiters are served in their order. A release hands the lock to the next one in the same entry,

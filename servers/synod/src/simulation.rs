@@ -21,6 +21,7 @@ mod kernel;
 mod log;
 mod operator;
 mod process;
+mod restores;
 mod rows;
 mod rules;
 mod run;
@@ -67,6 +68,14 @@ const RARE_WHEN_TROUBLED: &[(&str, u64)] = &[
 const RARE_WITH_SERVICES: &[(&str, u64)] = &[
     ("fenced commands applied", 1000),
     ("former holders fenced", 1000),
+];
+
+/// The same for the runs with restores under wrong clocks.
+const RARE_AFTER_RESTORES: &[(&str, u64)] = &[
+    ("ids after a restore", 1000),
+    ("tokens after a restore", 1000),
+    ("versions after a restore", 1000),
+    ("waits after a restore", 1000),
 ];
 
 fn campaign(protocol: Consensus) {
@@ -135,6 +144,28 @@ fn no_seed_breaks_the_services_beside_a_state() {
             ..Script::draw(protocol, seed)
         };
         run_seeds(script, RARE_WITH_SERVICES);
+    }
+}
+
+#[test]
+fn no_seed_repeats_a_number_or_shortens_a_wait_after_a_restore() {
+    for protocol in [Consensus::Raft, Consensus::Paxos, Consensus::Zab] {
+        let script = |seed| Script::draw_restored(protocol, seed);
+        run_seeds(script, RARE_AFTER_RESTORES);
+    }
+}
+
+#[test]
+fn the_rules_of_format_1_break_both_rules_for_restores() {
+    let mut unbroken = vec![restores::NO_REPEAT, restores::WAITS];
+    let mut seeds = 1..50;
+    while !unbroken.is_empty() {
+        let seed = seeds.next().expect("so many seeds must break both");
+        let broken = run::broken_rule(&Script {
+            bug: Some(crate::membership::Bug::KeepsFormat1),
+            ..Script::draw_restored(Consensus::Raft, seed)
+        });
+        unbroken.retain(|rule| Some(*rule) != broken);
     }
 }
 

@@ -33,10 +33,10 @@
 //! - The store has [no clock](Record::now) and no notifications. Locks work on it, but the service
 //!   of the feature `lock` replaces a dead holder and wakes a waiter sooner.
 //! - After a [restore](crate::ServerBuilder::restore) or a recovery, versions and counters skip ahead,
-//!   and generators of ids wait, as
+//!   and locks and generators of ids wait, as
 //!   [the page on backups](crate::manual::operating::backup#built-in-services-after-a-restore)
-//!   describes. The record `synod/restored` then has the time of the restore, and cannot be
-//!   written.
+//!   describes. An absent record still has the version 0, but its first write skips ahead, too. The
+//!   record `synod/restored` then has the time of the restore, and cannot be written.
 //!
 //! # A cluster only for records
 //!

@@ -328,7 +328,7 @@ impl StreamConfigBuilder {
 
     /// Sets a function that returns the protocol version which a peer must know. It must not block.
     /// An older peer is refused, and an existing link to it ends before the next message is sent.
-    /// The release 0.1.0 knows version 2, and this one version 4. Default: [`PROTOCOL`].
+    /// The release 0.1.0 knows version 2, and this one version 6. Default: [`PROTOCOL`].
     pub fn oldest_protocol(mut self, f: impl Fn() -> u16 + Send + Sync + 'static) -> Self {
         self.config.oldest_protocol = Arc::new(f);
         self

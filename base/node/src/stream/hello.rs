@@ -22,8 +22,9 @@ pub const PROTOCOL: u16 = 1;
 /// The newest version that this build can use with a peer. Since version 2, the nodes of replicated
 /// logs exchange the identities of their storages. Since version 3, followers report the index that
 /// their state machines have applied. Since version 4, nodes answer pings. Since version 5, they
-/// send keepalives while they receive.
-pub(crate) const NEWEST: u16 = 5;
+/// send keepalives while they receive. Version 6 changes no message: by it, a server refuses the
+/// releases that cannot read its data.
+pub(crate) const NEWEST: u16 = 6;
 
 /// The first bytes of every greeting.
 pub(crate) const MAGIC: [u8; 5] = *b"synod";

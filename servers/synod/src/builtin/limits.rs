@@ -83,7 +83,7 @@ pub(super) fn empty() -> impl Service {
 }
 
 impl Service for Typed<LimitState> {
-    fn execute(&mut self, _: Moment, command: &Bytes) -> Bytes {
+    fn execute(&mut self, _: Moment<'_>, command: &Bytes) -> Bytes {
         let mut step = Step {
             version: 1,
             ..Step::default()

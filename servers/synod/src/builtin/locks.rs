@@ -9,14 +9,23 @@ use synod_lock::Token;
 use synod_lock::backend::Wakeups;
 use synod_lock::replicated::LockMachine;
 
-use super::service::{Moment, Restore, Service};
+use super::past::{Leases, Restore};
+use super::service::{Moment, Service, admit_lease};
 use crate::durable::Result;
 
+/// The longest time-to-live for which all other locks wait after a restore.
+const ORDINARY: Duration = Duration::from_mins(5);
+
 impl Service for LockMachine {
-    fn execute(&mut self, at: Moment, command: &Bytes) -> Bytes {
-        if let Some(restore) = at.restore {
-            let since_ms = at.unix_ms.saturating_sub(restore.unix_ms);
-            self.set_since_loss(Duration::from_millis(since_ms));
+    fn execute(&mut self, at: Moment<'_>, command: &Bytes) -> Bytes {
+        if let Some(Leases { longest_lock, .. }) = at.leases {
+            if let Some(ttl) = Self::requested_ttl(command) {
+                // The table blocks an acquisition for the rest of its time-to-live.
+                let rest = admit_lease(ttl, at.since_restore, longest_lock, ORDINARY);
+                self.set_since_loss(ttl.saturating_sub(rest));
+            }
+        } else if let Some(since_restore) = at.since_restore {
+            self.set_since_loss(since_restore);
         }
         self.apply(at.index, command)
     }
@@ -29,7 +38,13 @@ impl Service for LockMachine {
         self.leases()
     }
 
-    fn on_restore(&mut self, index: LogIndex, _: Restore) {
+    fn on_restore(&mut self, index: LogIndex, _: Restore, leases: Option<&mut Leases>) {
+        // Format 1 has not counted the leases that it granted.
+        if let Some(Leases { longest_lock, .. }) = leases {
+            for length in self.lease_lengths() {
+                admit_lease(length, None, longest_lock, ORDINARY);
+            }
+        }
         self.revoke_all(index);
     }
 

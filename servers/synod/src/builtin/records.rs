@@ -3,12 +3,14 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Bound;
+use std::time::Duration;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use synod_core::{Decode as _, Encode as _, LogIndex};
 
-use super::service::{Moment, Restore, Service};
+use super::past::{Leases, Restore};
+use super::service::{Moment, Service, admit_lease};
 use crate::encoding::{decode, encode_answer, encode_state, failure};
 use crate::replicated::{Replicated, Typed};
 
@@ -17,6 +19,10 @@ pub(crate) const MAX_BYTES: u64 = 256 << 20;
 
 /// The bytes that count for a record beside its name and value.
 const OVERHEAD: u64 = 64;
+
+/// The longest lease for which all other leases in the store wait after a restore. It covers each
+/// reservation of ids.
+const ORDINARY: Duration = Duration::from_mins(31);
 
 /// The name of the record with the time of the last restore, in ms since the Unix epoch.
 pub(crate) const RESTORED: &str = "synod/restored";
@@ -41,6 +47,14 @@ pub enum Command {
         expected: u64,
         value: Bytes,
     },
+}
+
+/// A write that grants a lease. Only the service knows it, from format 2 on. Its response is that of
+/// the write, or the time that the lease must still wait.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Grant {
+    pub(crate) length: Duration,
+    pub(crate) write: Command,
 }
 
 /// The result of a write.
@@ -115,24 +129,74 @@ pub(super) fn empty() -> impl Service {
     Typed(Records::default())
 }
 
-impl Service for Typed<Records> {
-    fn execute(&mut self, at: Moment, command: &Bytes) -> Bytes {
-        let response = decode(command).map(|mut command| {
-            let Command::WriteRecord {
-                name,
-                expected,
-                value,
-            } = &mut command;
-            if name == RESTORED {
-                return Response::Conflict;
-            }
-            // Lost entries may have created this counter before.
-            if let Some(restore) = at.restore.filter(|_| *expected == 0) {
-                skip_counter(name, value, restore);
-            }
-            self.0.apply(command)
+impl Records {
+    /// Applies a write to the service.
+    fn write(&mut self, at: &Moment<'_>, mut command: Command) -> Response {
+        let Command::WriteRecord {
+            name,
+            expected,
+            value,
+        } = &mut command;
+        if name == RESTORED {
+            return Response::Conflict;
+        }
+        // Lost entries may have created this record before.
+        let Some(restore) = at.restore.filter(|_| *expected == 0) else {
+            return self.apply(command);
+        };
+        skip_counter(name, value, restore);
+        match &at.leases {
+            Some(leases) => self.create(name, value.clone(), leases.first_version),
+            None => self.apply(command),
+        }
+    }
+
+    /// Applies a write that grants a lease, or returns how long the lease must still wait.
+    fn grant(&mut self, at: &mut Moment<'_>, grant: Grant) -> Result<Response, Duration> {
+        let leases = at.leases.as_mut().expect("only format 2 has grants");
+        let longest = &mut leases.longest_in_store;
+        let rest = admit_lease(grant.length, at.since_restore, longest, ORDINARY);
+        if !rest.is_zero() {
+            return Err(rest);
+        }
+        // The caller derives its token from the version that it has read, and an earlier cluster
+        // may have given the tokens from 1 on. After the conflict, it reads a greater version.
+        let Command::WriteRecord { name, expected, .. } = &grant.write;
+        if *expected == 0 && name != RESTORED {
+            return Ok(
+                match self.create(name, Bytes::new(), leases.first_version) {
+                    Response::Written | Response::Conflict => Response::Conflict,
+                    Response::Full => Response::Full,
+                },
+            );
+        }
+        Ok(self.write(at, grant.write))
+    }
+
+    /// Writes a record that must be absent, with the first version after `skipped`.
+    fn create(&mut self, name: &str, value: Bytes, skipped: u64) -> Response {
+        let response = self.apply(Command::WriteRecord {
+            name: name.into(),
+            expected: 0,
+            value,
         });
-        (response.and_then(|it| encode_answer(&it))).unwrap_or_else(failure)
+        if response == Response::Written {
+            self.records.get_mut(name).expect("it is written").0 += skipped;
+        }
+        response
+    }
+}
+
+impl Service for Typed<Records> {
+    fn execute(&mut self, mut at: Moment<'_>, command: &Bytes) -> Bytes {
+        let response = match decode(command) {
+            Ok(write) => encode_answer(&self.0.write(&at, write)),
+            Err(error) => match decode(command) {
+                Ok(grant) if at.leases.is_some() => encode_answer(&self.0.grant(&mut at, grant)),
+                Ok(_) | Err(_) => Err(error),
+            },
+        };
+        response.unwrap_or_else(failure)
     }
 
     fn checkpoint(&self) -> crate::durable::Result<Bytes> {
@@ -143,7 +207,7 @@ impl Service for Typed<Records> {
         self.0.records.len()
     }
 
-    fn on_restore(&mut self, _: LogIndex, restore: Restore) {
+    fn on_restore(&mut self, _: LogIndex, restore: Restore, _: Option<&mut Leases>) {
         let Records { records, bytes } = &mut self.0;
         records.entry(RESTORED.into()).or_default().1 = restore.unix_ms.to_bytes();
         *bytes = 0;
@@ -216,6 +280,12 @@ mod tests {
         let command = write("k", 0, "ab".into());
         let golden = b"\x01\x81\xabWriteRecord\x83\xa4name\xa1k\xa8expected\0\xa5value\xc4\x02ab";
         assert_eq!(encode(&command).unwrap(), &golden[..]);
+        let grant = Grant {
+            length: Duration::from_secs(3),
+            write: write("k", 0, "ab".into()),
+        };
+        let start = b"\x01\x82\xa6length\x82\xa4secs\x03\xa5nanos\0\xa5write";
+        assert_eq!(encode(&grant).unwrap(), [start, &golden[1..]].concat());
         let mut records = Records::default();
         records.apply(command);
         let golden = b"\x01\x82\xa7records\x81\xa1k\x92\x01\xc4\x02ab\xa5bytes\x43";

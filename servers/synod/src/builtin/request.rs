@@ -5,13 +5,16 @@
 //! | 1, … | a value of the application: see `encoding` |
 //! | 2, the tag of a service, … | a request to that service |
 //! | 2, 0, a token, the name of a lock, … | a command of the application that needs this grant |
+//! | 2, 255, … | an entry of a server for all services: see `control` |
 //!
-//! A server of a release without services refuses the last two, as values of an unknown format.
+//! A server of a release without services refuses all but the first, as values of an unknown format.
 
 use std::fmt;
 
 use bytes::{Buf as _, Bytes};
 use synod_core::Decode as _;
+
+use super::control::ServiceControl;
 
 /// The first byte of an encoded value, and of each request that the client of a service sends.
 const VALUE: u8 = 1;
@@ -75,6 +78,9 @@ impl BuiltIn {
         command: &Bytes,
         quote: &dyn Fn(&[u8]) -> String,
     ) -> Option<(String, Option<Bytes>)> {
+        if let Some(control) = ServiceControl::parse(command) {
+            return Some((format!("services: {control:?}"), None));
+        }
         Some(match Addressed::parse(command)? {
             Addressed::Service(service, request) => {
                 (format!("service {service}: {}", quote(&request)), None)
@@ -98,7 +104,7 @@ impl BuiltIn {
             Some(Addressed::Service(_, inner) | Addressed::Fenced { command: inner, .. }) => {
                 inner.starts_with(&[VALUE])
             }
-            None => command.starts_with(&[VALUE]),
+            None => command.starts_with(&[VALUE]) || ServiceControl::parse(command).is_some(),
         }
     }
 }

@@ -1,42 +1,20 @@
 //! What the state of each service provides.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use synod_core::{LogIndex, StateMachine};
 
+use super::past::{Leases, Restore};
 use crate::durable;
-
-/// The beginning of a cluster that was restored or recovered, and so may have lost entries.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) struct Restore {
-    /// The key of that cluster.
-    pub(crate) key: u64,
-    /// A time at which the former cluster had ended, in ms since the Unix epoch.
-    pub(crate) unix_ms: u64,
-}
-
-impl Restore {
-    /// Returns a number beyond `number` that lost entries have not reached: the time of the restore
-    /// in microseconds. A fixed distance would repeat numbers if one backup is restored twice.
-    pub(super) const fn skip(self, number: u64) -> u64 {
-        let micros = self.unix_ms.saturating_mul(1000);
-        if number < micros {
-            micros
-        } else {
-            number.saturating_add(micros)
-        }
-    }
-}
-
-synod_core::codec! {
-    struct Restore { key, unix_ms };
-}
 
 /// The state of a service.
 ///
-/// The rules of a service never change: other rules need another [`BuiltIn`](super::BuiltIn).
+/// Replicas of all releases must compute the same. So a changed rule applies only from a later
+/// format on, as those do that read [`Moment::leases`].
 pub(super) trait Service: StateMachine + Send {
     /// Applies a command. It answers invalid bytes with an error, because no server has checked them.
-    fn execute(&mut self, at: Moment, command: &Bytes) -> Bytes;
+    fn execute(&mut self, at: Moment<'_>, command: &Bytes) -> Bytes;
 
     /// Returns the bytes for `restore`. They are equal on all correct replicas.
     fn checkpoint(&self) -> durable::Result<Bytes>;
@@ -45,7 +23,7 @@ pub(super) trait Service: StateMachine + Send {
     fn items(&self) -> usize;
 
     /// Makes sure that nothing repeats which lost entries may have granted.
-    fn on_restore(&mut self, _: LogIndex, _: Restore) {}
+    fn on_restore(&mut self, _: LogIndex, _: Restore, _: Option<&mut Leases>) {}
 
     /// Returns whether the grant with this token holds a lock.
     fn holds(&self, _lock: &str, _token: u64) -> bool {
@@ -54,15 +32,35 @@ pub(super) trait Service: StateMachine + Send {
 }
 
 /// The circumstances of a command.
-#[derive(Clone, Copy)]
 #[cfg_attr(
     not(feature = "lock"),
     allow(dead_code, reason = "only locks read all of it")
 )]
-pub(super) struct Moment {
+pub(super) struct Moment<'a> {
     /// The index of its entry. It grows also across restores, so it serves as a token.
     pub(super) index: LogIndex,
-    /// The time of the cluster, in ms since the Unix epoch.
-    pub(super) unix_ms: u64,
+    /// The time since the restore, if there was one. In format 1, wall clocks have measured it.
+    pub(super) since_restore: Option<Duration>,
     pub(super) restore: Option<Restore>,
+    /// `None` in format 1.
+    pub(super) leases: Option<&'a mut Leases>,
+}
+
+/// Returns how long a new lease must still wait for the leases that a restore may have lost. These
+/// are taken to be as long as the new lease, or as the `longest` one so far.
+///
+/// A lease that need not wait counts towards `longest`, unless it exceeds `ordinary`. Otherwise one
+/// lock for a daily job would stop all others for a day.
+#[cfg(feature = "store")]
+pub(super) fn admit_lease(
+    length: Duration,
+    since_restore: Option<Duration>,
+    longest: &mut Duration,
+    ordinary: Duration,
+) -> Duration {
+    let rest = since_restore.map_or(Duration::ZERO, |it| length.max(*longest).saturating_sub(it));
+    if rest.is_zero() && length <= ordinary {
+        *longest = length.max(*longest);
+    }
+    rest
 }

@@ -4,41 +4,29 @@
 //! then it adds no byte to a snapshot or a digest, so an earlier release can still run the cluster.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use bytes::Bytes;
 use synod_core::{Decode, Encode as _, LogIndex};
 
+use super::control::ServiceControl;
+use super::past::{Leases, Past, Restore, skip};
 use super::request::BuiltIn;
-use super::service::{Moment, Restore, Service};
+use super::service::{Moment, Service};
 use crate::durable;
 use crate::encoding::failure;
 
-/// The first byte of a checkpoint.
-const FORMAT: u8 = 1;
-
-/// The past, and the bytes of each started service with its tag.
+/// The past, and the bytes of each started service with its tag. The format precedes it, and in
+/// format 2 the [`Leases`].
 type Checkpoint = (Past, Vec<(u8, Bytes)>);
-
-/// What the services know of the log.
-#[derive(Clone, Copy, Default)]
-struct Past {
-    restore: Option<Restore>,
-    /// The distance from an index of the log to the index that the services get, modulo 2⁶⁴. Two
-    /// clusters that are restored from one backup have their indexes in either order.
-    offset: u64,
-    /// The last index that a service has got.
-    last: u64,
-}
-
-synod_core::codec! {
-    struct Past { restore, offset, last };
-}
 
 /// The services that have started. Equal calls give equal states.
 #[derive(Default)]
 pub(crate) struct Services {
     started: BTreeMap<BuiltIn, Box<dyn Service>>,
     past: Past,
+    /// `None` in format 1, which has the rules of 0.1.4.
+    leases: Option<Leases>,
     /// The watches of lock clients on this node.
     #[cfg(feature = "lock")]
     pub(crate) watches: synod_lock::backend::Wakeups,
@@ -56,11 +44,11 @@ impl Services {
         if !self.started.contains_key(&service) {
             self.started.insert(service, self.start(service)?);
         }
-        self.past.last = index.0.wrapping_add(self.past.offset);
         let at = Moment {
-            index: LogIndex(self.past.last),
-            unix_ms,
+            index: self.past.advance(index),
+            since_restore: self.since_restore(unix_ms),
             restore: self.past.restore,
+            leases: self.leases.as_mut(),
         };
         let state = self.started.get_mut(&service).expect("it has started");
         Ok(state.execute(at, command))
@@ -79,22 +67,67 @@ impl Services {
         locks.is_some_and(|it| it.holds(lock, token))
     }
 
-    /// Takes note of the beginning of a restored cluster, and returns whether that is news. Each
-    /// node may propose it, and the first counts.
-    pub(crate) fn on_restore(&mut self, index: LogIndex, restore: Restore) -> bool {
+    /// Applies a control at `unix_ms` in the time of the cluster. Each node may propose one, and
+    /// the first counts.
+    pub(crate) fn control(&mut self, index: LogIndex, unix_ms: u64, control: ServiceControl) {
+        match control {
+            ServiceControl::Begin { unix_ms: start } => self.begin(index, unix_ms, start),
+            ServiceControl::Restored(restore) => {
+                self.leases.get_or_insert_default();
+                self.on_restore(index, restore);
+            }
+            ServiceControl::Elapsed { key, time } => {
+                if self.restored_key() == Some(key)
+                    && let Some(leases) = &mut self.leases
+                {
+                    leases.since_restore = time.max(leases.since_restore);
+                }
+            }
+        }
+    }
+
+    /// Goes to format 2, in which the numbers of a new cluster begin at the time `start`.
+    fn begin(&mut self, index: LogIndex, unix_ms: u64, start: u64) {
+        if self.leases.is_some() {
+            return;
+        }
+        self.leases = Some(Leases {
+            first_version: skip(start, 0),
+            since_restore: self.since_restore(unix_ms).unwrap_or_default(),
+            ..Leases::default()
+        });
+        // A holder may have a fence of the cluster whose place this one has taken. The tokens of a
+        // cluster that is only upgraded stay small, because its users may rely on that.
+        if !self.started.contains_key(&BuiltIn::Locks) && self.past.restore.is_none() {
+            self.past.skip_indexes(index, start);
+        }
+    }
+
+    /// Takes note of the beginning of a restored cluster, unless the services know of it.
+    pub(crate) fn on_restore(&mut self, index: LogIndex, restore: Restore) {
         if self.restored_key() == Some(restore.key) {
-            return false;
+            return;
         }
-        let last = restore.skip(self.past.last);
-        self.past = Past {
-            restore: Some(restore),
-            offset: last.wrapping_sub(index.0),
-            last,
-        };
+        self.past.restore = Some(restore);
+        let index = self.past.skip_indexes(index, restore.unix_ms);
+        if let Some(leases) = &mut self.leases {
+            leases.first_version = restore.skip(leases.first_version);
+            leases.since_restore = Duration::ZERO;
+        }
         for state in self.started.values_mut() {
-            state.on_restore(LogIndex(last), restore);
+            state.on_restore(index, restore, self.leases.as_mut());
         }
-        true
+    }
+
+    /// Returns the time since the restore, if there was one, at `unix_ms` in the time of the cluster.
+    fn since_restore(&self, unix_ms: u64) -> Option<Duration> {
+        let by_clocks = Duration::from_millis(unix_ms.saturating_sub(self.past.restore?.unix_ms));
+        Some(self.leases.map_or(by_clocks, |it| it.since_restore))
+    }
+
+    /// Returns the key of the restore and the time since then, if entries must count that time.
+    pub(crate) fn counted(&self) -> Option<(u64, Duration)> {
+        Some((self.restored_key()?, self.leases?.since_restore))
     }
 
     /// Returns the key of the last restored cluster of which the services have taken note.
@@ -109,27 +142,33 @@ impl Services {
 
     /// Returns the whole state, or no bytes if the log has had no entry for the services.
     pub(crate) fn checkpoint(&self) -> durable::Result<Bytes> {
-        if self.started.is_empty() && self.past.restore.is_none() {
+        if self.started.is_empty() && self.past.restore.is_none() && self.leases.is_none() {
             return Ok(Bytes::new());
         }
         let mut checkpoint: Checkpoint = (self.past, Vec::new());
         for (service, state) in &self.started {
             checkpoint.1.push((*service as u8, state.checkpoint()?));
         }
-        Ok((FORMAT, checkpoint).to_bytes())
+        Ok(match self.leases {
+            None => (1_u8, checkpoint).to_bytes(),
+            Some(leases) => (2_u8, (leases, checkpoint)).to_bytes(),
+        })
     }
 
     /// Replaces the state by the checkpoint at the front of `input`, and leaves the rest there.
     pub(crate) fn load(&mut self, input: &mut Bytes) -> durable::Result<()> {
         self.started.clear();
         self.past = Past::default();
+        self.leases = None;
         if input.is_empty() {
             return Ok(());
         }
         let later = "a later release of synod has stored the services; start that release";
-        if u8::decode(input)? != FORMAT {
-            return Err(later.into());
-        }
+        self.leases = match u8::decode(input)? {
+            1 => None,
+            2 => Some(Leases::decode(input)?),
+            _ => return Err(later.into()),
+        };
         let (past, snapshots) = Checkpoint::decode(input)?;
         for (tag, snapshot) in snapshots {
             let service = BuiltIn::from_tag(tag).ok_or(later)?;
@@ -162,7 +201,7 @@ impl Services {
         };
         let mut state = state.expect("the service is built");
         if let Some(restore) = self.past.restore {
-            state.on_restore(LogIndex::START, restore);
+            state.on_restore(LogIndex::START, restore, None);
         }
         Ok(state)
     }
@@ -203,5 +242,31 @@ mod tests {
         for length in 1..checkpoint.len() {
             assert!(read.load(&mut checkpoint.slice(..length)).is_err());
         }
+    }
+
+    #[test]
+    fn a_checkpoint_of_format_2_has_these_bytes() {
+        let mut services = Services::default();
+        let restore = Restore { key: 7, unix_ms: 8 };
+        services.control(LogIndex(6), 0, ServiceControl::Restored(restore));
+        // The greatest time counts, and only for the present restore.
+        for (key, nanos) in [(7, 3), (7, 2), (6, 9)] {
+            let time = Duration::from_nanos(nanos);
+            services.control(LogIndex(7), 0, ServiceControl::Elapsed { key, time });
+        }
+        let leases = services.leases.as_mut().unwrap();
+        leases.longest_lock = Duration::from_nanos(4);
+        leases.longest_in_store = Duration::from_nanos(5);
+
+        let checkpoint = services.checkpoint().unwrap();
+        let golden = "02 401f000000000000 0300000000000000 0400000000000000 0500000000000000
+            01 0700000000000000 0800000000000000 3a1f000000000000 401f000000000000 00000000";
+        assert_eq!(
+            format!("{checkpoint:x}"),
+            String::from_iter(golden.split_whitespace())
+        );
+        let mut read = Services::default();
+        read.load(&mut checkpoint.clone()).unwrap();
+        assert_eq!(read.checkpoint().unwrap(), checkpoint);
     }
 }

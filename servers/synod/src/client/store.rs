@@ -1,16 +1,18 @@
 //! A client of the records as a store.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use synod_core::Clock as _;
 use synod_store::{Linearizable, Record, Store, StoreError};
 
 use super::Client;
+use super::typed::encode;
 use crate::builtin::records::{
-    self, Answer, Command, MAX_BYTES, Query, Records, Response, Versioned,
+    self, Answer, Command, Grant, MAX_BYTES, Query, Records, Response, Versioned,
 };
+use crate::encoding::decode_result;
 use crate::error::RequestError;
 use crate::failure::FailureKind;
 
@@ -40,14 +42,39 @@ impl Store for Client<Records> {
             expected,
             value,
         };
-        match self.submit(command).await.map_err(store_error)? {
-            Response::Written => Ok(true),
-            Response::Conflict => Ok(false),
-            Response::Full => Err(StoreError::Unusable(format!(
-                "with {name:?} the records would exceed {MAX_BYTES} bytes: use fewer names, or \
-                 another cluster for further ones"
-            ))),
+        is_written(self.submit(command).await.map_err(store_error)?, name)
+    }
+
+    async fn write_lease(
+        &self,
+        name: &str,
+        expected: u64,
+        value: Bytes,
+        length: Duration,
+    ) -> Result<Result<bool, Duration>, StoreError> {
+        if self.raw.service().is_some() {
+            let write = Command::WriteRecord {
+                name: name.into(),
+                expected,
+                value: value.clone(),
+            };
+            let grant = encode(&Grant { length, write }).map_err(store_error)?;
+            let response = self.raw.submit(grant).await.map_err(store_error)?;
+            match decode_result(&response) {
+                Ok(Ok(response)) => return is_written(response, name).map(Ok),
+                Ok(Err(rest)) => return Ok(Err(rest)),
+                // Format 1 cannot decode a grant, and has only the time of its restore.
+                Err(_) => {}
+            }
+            let restored = records::restored_at(self.read(records::RESTORED).await?.value);
+            let end = restored.map_or(UNIX_EPOCH, |it| {
+                UNIX_EPOCH + Duration::from_millis(it) + length
+            });
+            if let Ok(rest) = end.duration_since(SystemTime::now()) {
+                return Ok(Err(rest));
+            }
         }
+        self.write(name, expected, value).await.map(Ok)
     }
 
     async fn names(&self, after: &str, limit: usize) -> Result<Vec<Arc<str>>, StoreError> {
@@ -76,6 +103,17 @@ impl Store for Client<Records> {
                 record => return Ok(records::restored_at(record?.value)),
             }
         }
+    }
+}
+
+fn is_written(response: Response, name: &str) -> Result<bool, StoreError> {
+    match response {
+        Response::Written => Ok(true),
+        Response::Conflict => Ok(false),
+        Response::Full => Err(StoreError::Unusable(format!(
+            "with {name:?} the records would exceed {MAX_BYTES} bytes: use fewer names, or \
+             another cluster for further ones"
+        ))),
     }
 }
 

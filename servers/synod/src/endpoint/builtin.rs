@@ -1,22 +1,26 @@
-//! The first requests for a built-in service: all members must have it, and it must know of a restore.
+//! The first requests for a built-in service: all members must have it, it gets the newest format
+//! that they have in common, and it must know of a restore.
 
-use synod_core::Clock as _;
 use synod_core::client::ClientAnswer;
+use synod_core::session::SessionCommand;
+use synod_core::{Clock as _, Encode as _};
+use synod_time::timeout;
 
 use super::gate::{GOSSIP, Gate};
 use super::readiness::Readiness;
-use crate::builtin::{BuiltIn, Restore};
+use crate::builtin::{BuiltIn, Restore, ServiceControl, starting_time};
 use crate::engine::Control;
 use crate::failure::UPGRADE_MEMBERS;
-use crate::membership::without_service;
-use crate::runtime::lock;
-use crate::wire::ATTEMPT;
+use crate::membership::{FORMAT_2, has_running_member_without, without_service};
+use crate::runtime::{fresh_seed, lock};
+use crate::wire::{ATTEMPT, SLOW_SYNCS};
 
 /// Makes a service ready for a request, or returns the answer to that request.
 pub(crate) async fn open(
     gate: &Gate,
     readiness: &Readiness,
     service: BuiltIn,
+    is_command: bool,
 ) -> Result<(), ClientAnswer> {
     if obstacle(gate, service).is_some() {
         // This node may lack the first command of the service, or the news of a restarted peer.
@@ -26,7 +30,12 @@ pub(crate) async fn open(
         obstacle(gate, service).map_or(Ok(()), |why| Err(ClientAnswer::Refused(why)))?;
     }
     note_restore(gate).await.ok_or(ClientAnswer::NotLeader)?;
-    if has_started(gate, service) {
+    // A mere query must not close the way back to an earlier release.
+    let has_started = has_started(gate, service);
+    if has_started || is_command {
+        raise_format(gate).await.ok_or(ClientAnswer::NotLeader)?;
+    }
+    if has_started {
         gate.doors.open(service);
     }
     Ok(())
@@ -62,17 +71,47 @@ async fn note_restore(gate: &Gate) -> Option<()> {
     if !own.is_restored(&status)? || Some(own.key?) == gate.engine.lock().restored_key {
         return Some(());
     }
+    let key = own.key?;
+    let unix_ms = agreed_time(gate).await?;
+    // The voters of a restore have one program, so one that has not started yet is no obstacle.
+    let has_old_member = || has_running_member_without(&lock(&gate.lifecycle).contacts, FORMAT_2);
+    if has_old_member() {
+        // The announcement of a peer follows its link.
+        gate.runtime.sleep(GOSSIP).await;
+    }
+    if has_old_member() && !gate.engine.has_format_2() {
+        let control = Control::Restored(Restore { key, unix_ms });
+        return gate.propose(&control).await.ok().map(drop);
+    }
+    let unix_ms = starting_time(unix_ms, fresh_seed());
+    propose(gate, ServiceControl::Restored(Restore { key, unix_ms })).await
+}
+
+/// Begins format 2 if all members support it. Returns `None` if that is due, and not possible now.
+async fn raise_format(gate: &Gate) -> Option<()> {
+    if gate.engine.has_format_2()
+        || without_service(&lock(&gate.lifecycle).contacts, FORMAT_2).is_some()
+    {
+        return Some(());
+    }
+    let unix_ms = starting_time(agreed_time(gate).await?, fresh_seed());
+    propose(gate, ServiceControl::Begin { unix_ms }).await
+}
+
+/// Returns the time of a majority of the clocks. That of the cluster may still be the time of a
+/// backup, or that of clocks which were ahead.
+async fn agreed_time(gate: &Gate) -> Option<u64> {
     if !gate.begin().await || !gate.await_time().await {
         return None;
     }
-    // The time of the cluster may still be that of the backup.
-    let now = gate.runtime.now();
-    let unix_ms = lock(&gate.lifecycle).contacts.agreed_time(now)?;
-    let restore = Restore {
-        key: own.key?,
-        unix_ms,
-    };
     gate.confirm_time();
-    gate.propose(&Control::Restored(restore)).await.ok()?;
-    Some(())
+    let now = gate.runtime.now();
+    lock(&gate.lifecycle).contacts.agreed_time(now)
+}
+
+/// Proposes a control, and waits until this node has applied it.
+pub(crate) async fn propose(gate: &Gate, control: ServiceControl) -> Option<()> {
+    let entry = SessionCommand::Plain(control.command()).to_bytes();
+    let applied = timeout(&gate.runtime, SLOW_SYNCS, gate.node.propose(entry)).await;
+    applied.ok()?.ok().map(drop)
 }

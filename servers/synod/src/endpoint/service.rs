@@ -95,8 +95,9 @@ impl Endpoint {
             leader: self.node.leader(),
             ..call.response(answer)
         };
+        let (readiness, is_command) = (&self.operations.readiness, call.command().is_some());
         if !gate.doors.is_open(service)
-            && let Err(answer) = Box::pin(open(gate, &self.operations.readiness, service)).await
+            && let Err(answer) = Box::pin(open(gate, readiness, service, is_command)).await
         {
             return refuse(answer);
         }

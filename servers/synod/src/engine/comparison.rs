@@ -47,7 +47,7 @@ impl Engine {
             if is_isolated != was_isolated || origin != before {
                 self.shared.isolations.fetch_add(1, Relaxed);
                 // A database may have stored the mark just before a crash, without the snapshot.
-                let needs_snapshot = origin != before || self.is_durable && origin.is_some();
+                let needs_snapshot = origin != before || self.shared.is_durable && origin.is_some();
                 state.news.push(News::Isolation {
                     is_isolated,
                     needs_snapshot,
@@ -67,7 +67,8 @@ impl Engine {
             let may_freeze = own.freezes_after.take_if(|it| *it < index).is_some();
             own.asked = index;
             // The empty founders of an import ask at once, and each blocks until it is served.
-            let is_awaited = transfer.is_some() && self.is_durable && !self.shared.is_replaying();
+            let is_awaited =
+                transfer.is_some() && self.shared.is_durable && !self.shared.is_replaying();
             if !(may_freeze || is_awaited) {
                 return Ok(());
             }

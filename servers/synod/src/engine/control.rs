@@ -39,7 +39,7 @@ pub(crate) enum Control {
     Origin(Origin),
     /// Freezes the state for its digest on all nodes but this one, which serves the clients.
     CompareWithout(NodeId),
-    /// Tells the built-in services that this cluster was restored or recovered.
+    /// Tells the built-in services that this cluster was restored or recovered, in format 1.
     Restored(Restore),
 }
 

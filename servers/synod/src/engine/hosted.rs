@@ -13,7 +13,7 @@ use synod_core::{Decode as _, Encode as _, LogIndex};
 
 use super::records::{Records, key};
 use super::shared::{News, Shared};
-use crate::builtin::{Addressed, BuiltIn, Restore, Services};
+use crate::builtin::{Addressed, BuiltIn, Restore, ServiceControl, Services};
 use crate::durable::Result;
 use crate::runtime::{fresh_seed, lock};
 
@@ -41,7 +41,7 @@ pub(super) struct Hosted {
 
 impl Hosted {
     /// Takes the pieces out of the records of a database or a snapshot, and makes the services from them.
-    pub(super) fn load(shared: &Shared, records: &mut Records, is_durable: bool) -> Result<Self> {
+    pub(super) fn load(shared: &Shared, records: &mut Records) -> Result<Self> {
         let pieces = key(PIECE, 0, b"")..vec![PIECE + 1];
         let pieces = Vec::from_iter(records.all.extract_if(pieces, |_, _| true));
         let mut text = Bytes::from(Vec::from_iter(pieces.iter().map(|it| &it.1[..])).concat());
@@ -54,14 +54,17 @@ impl Hosted {
         let journal_bytes = text.len();
         while !text.is_empty() {
             let ((index, unix_ms), entry) = <((LogIndex, u64), Bytes)>::decode(&mut text)?;
-            let Some(Addressed::Service(service, command)) = Addressed::parse(&entry) else {
+            if let Some(Addressed::Service(service, command)) = Addressed::parse(&entry) {
+                services.apply(index, unix_ms, service, &command)?;
+            } else if let Some(control) = ServiceControl::parse(&entry) {
+                services.control(index, unix_ms, control);
+            } else {
                 return Err(format!("entry {} is for no known service", index.0).into());
-            };
-            services.apply(index, unix_ms, service, &command)?;
+            }
         }
         publish(shared, &services);
         Ok(Self {
-            unstored: is_durable.then(BytesMut::new),
+            unstored: shared.is_durable.then(BytesMut::new),
             pieces: pieces.len() as u64,
             room: room_after(length - journal_bytes).and_then(|it| it.checked_sub(journal_bytes)),
             has_changed: false,
@@ -70,7 +73,7 @@ impl Hosted {
 
     /// Does the same for a snapshot that replaces the whole state in this batch.
     pub(super) fn replace(&mut self, shared: &Shared, records: &mut Records) -> Result<()> {
-        *self = Self::load(shared, records, self.unstored.is_some())?;
+        *self = Self::load(shared, records)?;
         self.store_anew();
         shared.own_change.store(u64::MAX, Relaxed);
         Ok(())
@@ -84,15 +87,27 @@ impl Hosted {
         entry: &Bytes,
         (service, command): (BuiltIn, &Bytes),
     ) -> Result<Bytes> {
-        self.has_changed = true;
-        if let Some(unstored) = &mut self.unstored {
-            (index, unix_ms).encode(unstored);
-            entry.encode(unstored);
-        }
+        self.record((index, unix_ms), entry);
         lock(&shared.services).apply(index, unix_ms, service, command)
     }
 
-    /// Applies the entry that announces a restore, at `unix_ms` in the time of the cluster.
+    /// Applies a control, at `unix_ms` in the time of the cluster. The cluster then has format 2.
+    pub(super) fn control(
+        &mut self,
+        shared: &Shared,
+        (index, unix_ms): (LogIndex, u64),
+        control: ServiceControl,
+    ) {
+        self.record((index, unix_ms), &control.command());
+        if !shared.has_format_2.swap(true, Relaxed) {
+            shared.change(|state| state.records.begin_format_2(index));
+            shared.tell(News::Format2(index));
+            self.store_anew();
+        }
+        self.change(shared, index, |it| it.control(index, unix_ms, control));
+    }
+
+    /// Applies the entry that announces a restore in format 1.
     pub(super) fn on_restore(
         &mut self,
         shared: &Shared,
@@ -100,13 +115,30 @@ impl Hosted {
         mut restore: Restore,
     ) {
         restore.unix_ms = restore.unix_ms.max(unix_ms);
-        if lock(&shared.services).on_restore(index, restore) {
+        self.change(shared, index, |it| it.on_restore(index, restore));
+    }
+
+    /// Changes the services, and reports if they have learned of a restore by that.
+    fn change(&mut self, shared: &Shared, index: LogIndex, change: impl FnOnce(&mut Services)) {
+        let mut services = lock(&shared.services);
+        let known = services.restored_key();
+        change(&mut services);
+        if services.restored_key() != known {
             self.store_anew();
             shared.tell(News::Warning(format!(
                 "has applied entry {}, the first for the built-in services after a restore or a \
                  recovery: it has revoked the earlier locks, and let counters skip ahead",
                 index.0
             )));
+        }
+    }
+
+    /// Adds an entry to the journal.
+    fn record(&mut self, at: (LogIndex, u64), entry: &Bytes) {
+        self.has_changed = true;
+        if let Some(unstored) = &mut self.unstored {
+            at.encode(unstored);
+            entry.encode(unstored);
         }
     }
 
@@ -189,15 +221,16 @@ pub(super) fn query(shared: &Shared, query: &Bytes) -> Option<Bytes> {
 }
 
 /// Shows the services to the tasks of the server, which must not wait for a checkpoint. It wakes
-/// them only if a service has started, emptied or filled.
+/// them only if a service has started, emptied or filled, or if the time since a restore has changed.
 fn publish(shared: &Shared, services: &Services) {
     let items = BuiltIn::ALL.map(|service| services.items(service));
     let in_use = |items: [Option<usize>; 3]| items.map(|it| it.map(|count| count > 0));
     let mut state = shared.lock();
     let before = std::mem::replace(&mut state.items, items);
     state.restored_key = services.restored_key();
+    let counted = std::mem::replace(&mut state.counted, services.counted());
     drop(state);
-    if in_use(before) != in_use(items) {
+    if in_use(before) != in_use(items) || counted != services.counted() {
         shared.change(|_| {});
     }
 }

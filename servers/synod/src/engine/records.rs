@@ -5,6 +5,7 @@
 //! | key | value |
 //! |---|---|
 //! | `v` | the version of the cluster |
+//! | `e` | the entry from which on the cluster has format 2, which releases up to 0.1.4 refuse |
 //! | `b` | the last entry that no later node may replay (an upgrade, or a skipped entry), and the version then |
 //! | `o` | the origin of this database, until other nodes are known to have its content |
 //! | `O` | the origin of the cluster |
@@ -44,6 +45,14 @@ impl Records {
 
     pub(super) fn set_version(&mut self, version: u32) {
         self.set(b"v".into(), Some(version.to_bytes()));
+    }
+
+    pub(crate) fn format_2_since(&self) -> Option<LogIndex> {
+        self.get(b"e")
+    }
+
+    pub(super) fn begin_format_2(&mut self, index: LogIndex) {
+        self.set(b"e".into(), Some(index.to_bytes()));
     }
 
     pub(crate) fn last_old(&self) -> LogIndex {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering::Relaxed};
 use std::sync::mpsc::{Receiver, SyncSender};
-use std::sync::{Mutex, MutexGuard, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::task::{Poll, Waker};
 use std::time::{Duration, Instant};
 
@@ -22,7 +22,11 @@ use crate::verification::Verification;
 /// The progress of an engine.
 #[derive(Default)]
 pub(crate) struct Shared {
+    /// Whether the application keeps its state in a database.
+    pub(crate) is_durable: bool,
     pub(super) version: AtomicU32,
+    /// Whether the records have format 2. The transport asks before each message.
+    pub(super) has_format_2: AtomicBool,
     /// The latest time of an applied entry, in ms since the Unix epoch.
     pub(super) clock: AtomicU64,
     /// The last entry that has run a command or an upgrade, or else the one that a database had stored.
@@ -54,6 +58,8 @@ pub(crate) struct State {
     pub(crate) items: [Option<usize>; 3],
     /// The key of the last restored cluster of which the services have taken note.
     pub(crate) restored_key: Option<u64>,
+    /// In format 2, that key and the time that entries have counted since the restore.
+    pub(crate) counted: Option<(u64, Duration)>,
     pub(crate) has_ended: bool,
     waiting: BTreeMap<u64, Waker>,
     last_waiter: u64,
@@ -157,6 +163,8 @@ pub(crate) enum News {
         index: LogIndex,
         version: u32,
     },
+    /// The cluster has format 2 from this entry on.
+    Format2(LogIndex),
     Skipped(LogIndex),
     Warning(String),
     Compared(Verification),
@@ -168,9 +176,20 @@ pub(crate) enum News {
 }
 
 impl Shared {
+    pub(super) fn new(is_durable: bool) -> Arc<Self> {
+        Arc::new(Self {
+            is_durable,
+            ..Self::default()
+        })
+    }
+
     /// Returns the version of the cluster, as far as this node has applied the log.
     pub(crate) fn version(&self) -> u32 {
         self.version.load(Relaxed)
+    }
+
+    pub(crate) fn has_format_2(&self) -> bool {
+        self.has_format_2.load(Relaxed)
     }
 
     pub(crate) fn clock(&self) -> u64 {

@@ -65,7 +65,7 @@ impl StateMachine for Engine {
     }
 
     fn is_transactional(&self) -> bool {
-        self.is_durable
+        self.shared.is_durable
     }
 
     fn comparable_bytes(&self) -> std::result::Result<Option<Chunks>, StateMachineError> {

@@ -2,8 +2,12 @@
 //!
 //! A snapshot has the records, the sessions, and the data of the application. Without records it is the snapshot of
 //! [`Sessions`](synod_core::Sessions), which every release reads.
+//!
+//! Format 2 has the same layout under another number. Earlier releases would otherwise ignore the
+//! records that they do not know.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -17,20 +21,22 @@ use super::shared::{News, Shared};
 use super::{App, Reader, contained, hosted};
 use crate::durable::Result;
 
-/// The first byte of a snapshot with records. That of the sessions is 1.
-const WITH_RECORDS: u8 = 2;
-
 /// The key of the record with the format, the cluster and the applied index.
 const HEAD: &[u8] = b"h";
 
-/// The format of the records in a database.
-const FORMAT: u8 = 1;
+/// The formats that this release reads. A snapshot with records begins with its format plus 1,
+/// because that of the sessions begins with 1.
+const FORMATS: RangeInclusive<u8> = 1..=2;
+
+fn format(records: &Records) -> u8 {
+    records.format_2_since().map_or(1, |_| 2)
+}
 
 /// Returns the start of a snapshot, with the checkpoint of the services.
 pub(super) fn freeze(records: &Records, services: Bytes, sessions: &SessionTable) -> Chunks {
     let mut all = records.all.clone();
     all.extend(hosted::pieces(0, services));
-    let head = (WITH_RECORDS, all.len() as u64).to_bytes();
+    let head = (format(records) + 1, all.len() as u64).to_bytes();
     let head = (!all.is_empty()).then_some(head);
     let items = all.into_iter().map(|(key, value)| {
         let lengths = (key.len() as u64, value.len() as u64).to_bytes();
@@ -44,7 +50,7 @@ pub(super) fn freeze(records: &Records, services: Bytes, sessions: &SessionTable
 pub(crate) fn thaw(mut snapshot: Chunks) -> Result<(Records, SessionTable, Chunks)> {
     let mut records = Records::default();
     let first = snapshot.split_to(1)?;
-    if first[0] == WITH_RECORDS {
+    if FORMATS.contains(&first[0].wrapping_sub(1)) {
         for _ in 0..u64::decode_all(snapshot.split_to(8)?)? {
             let (key_len, value_len) = <(u64, u64)>::decode_all(snapshot.split_to(16)?)?;
             let key = snapshot.split_to(key_len.try_into()?)?;
@@ -73,7 +79,7 @@ pub(super) fn changes(
     let sessions = sessions.map(|(ClientId(id), record)| (key(b's', id.0, b""), record));
     let changed = records.changed.iter();
     let changed = changed.map(|key| (key.clone(), records.all.get(key).cloned()));
-    let head = (FORMAT, (cluster, applied)).to_bytes();
+    let head = (format(records), (cluster, applied)).to_bytes();
     let head = (HEAD.into(), Some(head));
     sessions.chain(changed).chain([head]).collect()
 }
@@ -97,8 +103,8 @@ pub(super) fn load(
     }
     let mut head = records.all.remove(HEAD).ok_or("the first one is missing")?;
     let format = u8::decode(&mut head)?;
-    if format != FORMAT {
-        return Err(format!("their format is {format}, and this release reads {FORMAT}").into());
+    if !FORMATS.contains(&format) {
+        return Err(format!("their format is {format}, and this release reads 1 and 2").into());
     }
     let (owner, applied) = <(ClusterId, LogIndex)>::decode_all(head)?;
     if owner != cluster {
@@ -256,6 +262,22 @@ mod tests {
         for length in 0..golden.len() {
             assert!(thaw(golden.slice(..length).into()).is_err());
         }
+    }
+
+    #[test]
+    fn format_2_has_other_first_bytes() {
+        let (mut records, mut sessions) = sample();
+        records.begin_format_2(LogIndex(5));
+        assert_eq!(records.all[&b"e"[..]], unhex("0500000000000000"));
+        let snapshot = freeze(&records, Bytes::new(), &sessions);
+        let snapshot = snapshot.collect_bytes().unwrap();
+        assert_eq!(snapshot[0], 3);
+        assert_eq!(thaw(snapshot.into()).unwrap().0.all, records.all);
+
+        let written = changes(&records, &mut sessions, CLUSTER, LogIndex(5));
+        assert_eq!(written[HEAD].as_ref().unwrap()[0], 2);
+        let written = written.into_iter().map(|it| (it.0, it.1.unwrap().into()));
+        assert_eq!(load(written.collect(), CLUSTER).unwrap().0.all, records.all);
     }
 
     #[test]

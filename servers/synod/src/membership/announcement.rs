@@ -19,6 +19,9 @@ const BUILD: &str = "#build ";
 /// The beginning of each service in a [`Release`].
 const SERVICE: &str = "#service ";
 
+/// The name under which a node announces, as if it were a service, that it supports format 2.
+pub(crate) const FORMAT_2: &str = "format 2";
+
 /// The question and the answer of every inquiry, and the content of the file `members`. A later version may add
 /// fields at the end.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]

@@ -154,4 +154,6 @@ pub(crate) enum Bug {
     NeedsLookUp,
     /// The engine applies a fenced command while any lease exists, whatever its token.
     IgnoresToken,
+    /// The services keep the rules of 0.1.4, which trust wall clocks and forget absent records.
+    KeepsFormat1,
 }

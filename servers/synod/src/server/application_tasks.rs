@@ -39,6 +39,7 @@ pub(super) async fn run(endpoint: &Endpoint, observer: &Observer) {
         announce_release(endpoint),
         raise_version(endpoint),
         drop_old_entries(endpoint),
+        store_format(endpoint),
         fire_timers(endpoint),
         leave_bad_disk(endpoint),
         endpoint.operations.readiness.catch_up(&mut why),
@@ -66,6 +67,10 @@ async fn act_on_news(endpoint: &Endpoint, observer: &Observer) {
             observer(&match news {
                 News::Upgraded { index, version } => Event::Notice(format!(
                     "uses version {version} of the application from entry {} on",
+                    index.0
+                )),
+                News::Format2(index) => Event::Notice(format!(
+                    "uses format 2 from entry {} on, so no node can return to synod 0.1.4",
                     index.0
                 )),
                 News::Skipped(index) => {
@@ -163,6 +168,20 @@ async fn drop_old_entries(endpoint: &Endpoint) -> Option<()> {
             endpoint.runtime.sleep(PAUSE).await;
         }
     }
+}
+
+/// Takes a snapshot in format 2, so that an earlier release stops when it starts on this directory.
+/// It would otherwise wait for peers that refuse it. A database has its format already.
+async fn store_format(endpoint: &Endpoint) -> Option<()> {
+    let engine = &endpoint.gate.engine;
+    let since = engine.wait(|state| state.records.format_2_since()).await?;
+    while !engine.is_durable
+        && endpoint.node.status().await.ok()?.snapshot < since
+        && cover(endpoint, since).await.is_err()
+    {
+        endpoint.runtime.sleep(SNAPSHOT_PAUSE).await;
+    }
+    None
 }
 
 /// Announces the whole version of this release once `4cfb0ae` cannot start on this directory. That

@@ -5,8 +5,10 @@ use std::time::Duration;
 
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, join_all};
+use synod_core::Clock as _;
+use synod_time::timeout;
 
-use crate::builtin::BuiltIn;
+use crate::builtin::{BuiltIn, Stopwatch};
 use crate::endpoint::{self, Endpoint};
 use crate::engine::State;
 #[cfg(feature = "limit")]
@@ -32,6 +34,7 @@ pub(super) async fn run(endpoint: &Arc<Endpoint>) {
     };
     let tasks: Vec<BoxFuture<'_, Option<()>>> = vec![
         open_early(endpoint).boxed(),
+        count_time_since_restore(endpoint).boxed(),
         #[cfg(feature = "lock")]
         tick(
             endpoint,
@@ -53,7 +56,7 @@ pub(super) async fn run(endpoint: &Arc<Endpoint>) {
 }
 
 /// Tells the services that have data of a restore before their next request, so that the waits of
-/// locks and ids begin with the start of the cluster.
+/// locks and ids begin with the start of the cluster. Raises their format once all members support it.
 async fn open_early(endpoint: &Endpoint) -> Option<()> {
     let (gate, operations) = (&endpoint.gate, &endpoint.operations);
     let started = |state: &mut State| {
@@ -61,12 +64,34 @@ async fn open_early(endpoint: &Endpoint) -> Option<()> {
         BuiltIn::ALL.into_iter().find(has_started)
     };
     let service = gate.engine.wait(started).await?;
-    while operations.may_apply().await?
-        && (endpoint::open(gate, &operations.readiness, service).await).is_err()
-    {
+    while operations.may_apply().await? {
+        let opened = endpoint::open(gate, &operations.readiness, service, false).await;
+        if opened.is_ok() && gate.engine.has_format_2() {
+            break;
+        }
         endpoint.runtime.sleep(SECOND / 4).await;
     }
     None
+}
+
+/// While this node leads a restored cluster, writes the entries that end the waits of locks and ids.
+async fn count_time_since_restore(endpoint: &Endpoint) -> Option<()> {
+    let (gate, runtime) = (&endpoint.gate, &endpoint.runtime);
+    let mut stopwatch = Stopwatch::default();
+    loop {
+        let (key, counted) = gate.engine.wait(|state| state.counted).await?;
+        stopwatch.read(key, counted, runtime.now());
+        let is_other = |state: &mut State| (state.counted != Some((key, counted))).then_some(());
+        let pause = Stopwatch::pause(counted).unwrap_or(Duration::MAX);
+        match timeout(runtime, pause, gate.engine.wait(is_other)).await {
+            Ok(changed) => changed?,
+            Err(_) if endpoint.node.leader() == Some(endpoint.node.node()) => {
+                // After a failure, the next entry makes up for this one.
+                endpoint::propose(gate, stopwatch.read(key, counted, runtime.now())).await;
+            }
+            Err(_) => {}
+        }
+    }
 }
 
 /// Exports the number of leases or records of each service that has started.

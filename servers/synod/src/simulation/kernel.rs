@@ -3,7 +3,7 @@
 use std::fmt::Arguments;
 use std::time::Duration;
 
-use bytes::{Buf as _, Bytes};
+use bytes::Buf as _;
 use synod_core::machine::{ClusterKey, Envelope, LinkId, LoadId, Rng, mix};
 use synod_core::replicated_log::{Committed, EntryKind, LogLoad};
 use synod_core::{Instant, LogIndex, NodeId};
@@ -98,8 +98,10 @@ pub(super) enum Effect {
 impl Kernel {
     pub(super) fn new(script: Script) -> Self {
         IGNORES_TOKENS.set(script.bug == Some(Bug::IgnoresToken));
+        let mut services = Services::default();
+        services.restores.keeps_format_1 = script.bug == Some(Bug::KeepsFormat1);
         Self {
-            services: Services::default(),
+            services,
             rng: Rng::new(mix(script.seed, 1)),
             script,
             now: Instant::from_millis(1),
@@ -160,10 +162,8 @@ impl Kernel {
             {
                 let mut command = entry.payload.clone();
                 let write = command.get_u64();
-                match self
-                    .services
-                    .apply(replica, (index, *state), write, &command)
-                {
+                let (at, write) = ((index, *state), (write, &command));
+                match self.services.apply(replica, at, write, self.now) {
                     Ok(event) => event.into_iter().for_each(|it| self.mark(it)),
                     Err(rule) => self.fail(rule, index.to_string()),
                 }
@@ -185,13 +185,13 @@ impl Kernel {
         (self.script.has_services).then(|| self.services.restore(state))
     }
 
-    /// Returns the command of the write with this number.
-    pub(super) fn command(&mut self, write: u64) -> Bytes {
-        let mut command = Vec::from(write.to_be_bytes());
+    /// Takes note of a restored cluster, whose first state this is.
+    pub(super) fn on_restore(&mut self, key: ClusterKey, state: Version) {
         if self.script.has_services {
-            command.extend(self.services.draw(write, &mut self.rng));
+            let (services, rng) = (&mut self.services, &mut self.rng);
+            services.restore_backup(state, rng);
+            services.restores.on_restore(key, self.now, rng);
         }
-        command.into()
     }
 
     /// Returns a time within a tenth of `mean`.

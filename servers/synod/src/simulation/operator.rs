@@ -144,6 +144,15 @@ impl Operator {
                 hosts.for_each(|host| host.never_founds = true);
             }
             Act::DeleteOldCode => mistakes::delete_old_code(self),
+            Act::RestoreBackup => {
+                // "Stop all old nodes."
+                (0..self.world.site.hosts.len()).for_each(|host| self.world.kill(host));
+                self.restore_backup();
+            }
+            Act::SetClocks => {
+                let kernel = &mut self.world.kernel;
+                kernel.services.restores.set_clocks(&mut kernel.rng);
+            }
             Act::Mend => self.world.mend(),
             Act::Transfer(target) => _ = self.world.transfer(self.nodes[self.find(target)].host),
             Act::Serve => self.demand_service(),

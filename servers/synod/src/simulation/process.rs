@@ -30,7 +30,7 @@ pub(super) struct Process {
     pub(super) began: Instant,
     pub(super) lifecycle: Lifecycle,
     pub(super) state: Version,
-    replica: Option<Replica>,
+    pub(super) replica: Option<Replica>,
     pub(super) leads: bool,
     /// Whether it neither sends nor understands standings.
     pub(super) is_downgraded: bool,

@@ -65,6 +65,10 @@ pub(super) enum Act {
     ForbidFounding,
     /// Upgrades the application, and deletes the code for all entries so far.
     DeleteOldCode,
+    /// Replaces the cluster by one that is restored from a backup, under clocks with a new error.
+    RestoreBackup,
+    /// Gives the wall clocks a new error, which may be none.
+    SetClocks,
     /// Ends partitions, pauses and faults of disks.
     Mend,
     /// Asks the leader to hand over to this node.
@@ -218,6 +222,30 @@ impl Script {
         steps.extend([pause(rng), Act::Serve, Act::Heal]);
         Self {
             retained: 10_000,
+            steps,
+            ..script
+        }
+    }
+
+    /// Draws a run in which a cluster with services is restored or founded again, under wrong clocks.
+    pub(super) fn draw_restored(protocol: Consensus, seed: u64) -> Self {
+        let script = Self::draw(protocol, seed);
+        let rng = &mut Rng::new(seed.rotate_left(16));
+        let mut steps = vec![Act::SetClocks, Act::Heal, Act::Wait(4000)];
+        for _ in 0..rng.within(2, 3) {
+            if rng.below(5) == 0 {
+                let nodes = 0..script.founders;
+                steps.extend(nodes.map(|it| Act::On(Target::Node(it), Fault::Wipe)));
+            } else {
+                steps.push(Act::RestoreBackup);
+            }
+            let fault = Act::On(Target::Leader, one_of(rng, &[Fault::Restart, Fault::Pause]));
+            steps.extend([pause(rng), one_of(rng, &[Act::SetClocks, fault]), Act::Heal]);
+            steps.push(Act::Wait(8000));
+        }
+        Self {
+            has_services: true,
+            snapshot_every: 10,
             steps,
             ..script
         }

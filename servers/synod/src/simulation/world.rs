@@ -238,9 +238,14 @@ impl World {
                 .is_some_and(|it| it.leads || self.kernel.rng.below(16) == 0)
             {
                 self.written += 1;
-                let write = LogCommand::Propose(self.kernel.command(self.written));
+                let write = self.written;
                 self.with(host, |process, kernel, _| {
-                    process.command(kernel.now, write)
+                    let mut command = Vec::from(write.to_be_bytes());
+                    let (key, now, rng) = (process.key(), kernel.now, &mut kernel.rng);
+                    if let Some(replica) = &mut process.replica {
+                        command.extend(kernel.services.draw((write, key), replica, now, rng));
+                    }
+                    process.command(now, LogCommand::Propose(command.into()))
                 });
             }
         }

@@ -1,11 +1,12 @@
 //! Locks, limits and the store beside the state of an application.
 
-use std::path::Path;
+mod restores;
+
 use std::time::{Duration, Instant};
 
 use futures::StreamExt as _;
 use futures::future::join_all;
-use synod::id::{Layout, Seats, Segments, TokioClock};
+use synod::id::{Layout, Seats, TokioClock};
 use synod::limit::Quota;
 use synod::limit::distributed::{Distributed, Outage};
 use synod::lock::backend::LockServer as _;
@@ -14,8 +15,7 @@ use synod::lock::{Fence, HighWater, Locks, Mode, Token};
 use synod::store::{Store as _, StoreError};
 use synod::test::MemoryCluster;
 use synod::{
-    Api, BuiltIn, Client, FailureKind, LogIndex, RequestError, RestoreOptions, Server,
-    ServerBuilder, encoding,
+    Api, BuiltIn, Client, FailureKind, LogIndex, RequestError, Server, ServerBuilder, encoding,
 };
 use synod_testkit::capture::Capture;
 use synod_testkit::wait::eventually;
@@ -368,91 +368,6 @@ async fn a_flood_of_decisions_takes_only_its_share_of_a_node() {
         assert!(own.is_ok() && lock.is_some());
     };
     tokio::join!(flood(), others);
-}
-
-/// Restores a backup into a cluster of one node.
-async fn restored(file: &Path, name: &str) -> (Site, Server<Counters>) {
-    let site = Site::new(1);
-    // The indexes of all restored clusters are then equal.
-    let options = RestoreOptions::new(name).index_gap(1000);
-    site.node(1).restore(file, options).await.unwrap();
-    let server = serve(with_all(site.node(1))).await;
-    (site, server)
-}
-
-async fn next_ticket(client: &Client<Counters>) -> u64 {
-    let segments = Segments::new(client.store(), TokioClock::new());
-    segments.start_at("tickets", 1).await.unwrap();
-    let (tickets, _) = segments.take("tickets").await.unwrap();
-    tickets.next().unwrap().into()
-}
-
-#[tokio::test]
-async fn no_restore_repeats_a_token_or_a_number_of_a_counter() {
-    let site = Site::new(1);
-    let server = serve(with_all(site.node(1).found(true))).await;
-    let files = ["early", "late"].map(|name| site.root.path().join(name));
-    let mut greatest = 0;
-    for file in &files {
-        patient(&server).submit("a".into()).await.unwrap();
-        site.admin().backup(file).await.unwrap();
-        greatest = next_ticket(&patient(&server)).await;
-    }
-    assert_eq!(greatest, 1001);
-
-    // The early backup has no counter, and no service at all.
-    let mut last_token = Token(0);
-    for (file, name) in [(1, "first"), (1, "second"), (0, "third")] {
-        let (site, server) = restored(&files[file], name).await;
-        let ticket = next_ticket(&patient(&server)).await;
-        assert!(ticket >= greatest + 1000, "{ticket} after {greatest}");
-        assert!(ticket < 1 << 53);
-        let lock = async || try_lock(&patient(&server), name, 1, SECOND / 2).await;
-        eventually(async || lock().await.is_some()).await;
-        let token = lock().await.unwrap().token();
-        assert!(token.0 > last_token.0 + 1000, "{token} after {last_token}");
-        last_token = token;
-
-        // A restart does not count as another restore.
-        server.shutdown().await.unwrap();
-        let server = serve(with_all(site.node(1))).await;
-        greatest = next_ticket(&patient(&server)).await;
-        assert_eq!(greatest, ticket + 1000);
-    }
-}
-
-#[tokio::test]
-async fn after_a_restore_locks_and_ids_wait_for_the_grants_that_it_has_lost() {
-    let site = Site::new(1);
-    let server = serve(with_all(site.node(1).found(true))).await;
-    let file = site.root.path().join("backup");
-    let in_backup = try_lock(&patient(&server), "long", 1, HOUR).await.unwrap();
-    site.admin().backup(&file).await.unwrap();
-    let lost = try_lock(&patient(&server), "job", 1, 2 * SECOND)
-        .await
-        .unwrap();
-    server.shutdown().await.unwrap();
-
-    let began = Instant::now();
-    let (_site, server) = restored(&file, "second").await;
-    let client = patient(&server);
-    for fence in [&in_backup, &lost] {
-        assert_says(client.submit_fenced(fence, "a".into()).await, "no longer");
-    }
-    let lock = async {
-        let locks = open_locks(client.locks());
-        let held = locks.acquire("job", 2 * SECOND).await.unwrap();
-        assert!(began.elapsed() >= 2 * SECOND);
-        assert!(held.fence().token() > lost.token());
-        assert_eq!(try_lock(&client, "long", 2, SECOND).await, None);
-    };
-    let ids = async {
-        let seats = Seats::new(client.store(), TokioClock::new()).reservation(3 * SECOND);
-        let (ids, _refills) = seats.take("orders", Layout::BIGINT).await.unwrap();
-        assert!(began.elapsed() >= 3 * SECOND);
-        ids.next().unwrap();
-    };
-    soon(async { tokio::join!(lock, ids) }).await;
 }
 
 #[tokio::test]

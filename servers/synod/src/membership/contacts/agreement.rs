@@ -95,11 +95,19 @@ impl Contacts {
 /// A member that is down counts as it has last run.
 pub(crate) fn without_service(of: &Contacts, service: impl Display) -> Option<Vec<String>> {
     let mut members = of.members();
-    members.retain(|node| {
-        // A member with a link and without a new announcement may have restarted with any release.
-        let is_known = of.current.contains_key(node) || !of.linked.contains(node);
-        !(is_known && of.release(*node).is_some_and(|it| it.has_service(&service)))
-    });
+    members.retain(|node| !has_service(of, *node, &service));
     let is_unanimous = members.is_empty() && !of.announcement.view.voters.is_empty();
     (!is_unanimous).then(|| members.into_iter().map(|node| of.label(node)).collect())
+}
+
+/// Returns whether a member runs that is not known to have a service.
+pub(crate) fn has_running_member_without(of: &Contacts, service: impl Display) -> bool {
+    let mut members = of.members().into_iter();
+    members.any(|node| of.is_running(node) && !has_service(of, node, &service))
+}
+
+fn has_service(of: &Contacts, node: NodeId, service: impl Display) -> bool {
+    // A member with a link and without a new announcement may have restarted with any release.
+    let is_known = of.current.contains_key(&node) || !of.linked.contains(&node);
+    is_known && of.release(node).is_some_and(|it| it.has_service(service))
 }

@@ -7,7 +7,7 @@ use synod_node::stream::StreamConfigBuilder;
 use crate::endpoint::Rules;
 use crate::engine::App;
 use crate::error::StartError;
-use crate::membership::{Peers, Setup};
+use crate::membership::{FORMAT_2, Peers, Setup};
 use crate::runtime::Runtime;
 use crate::server::builder::{Adjustments, ServerBuilder, Settings, WrapStorage, adjusted};
 use crate::server::protocol::Builders;
@@ -53,6 +53,9 @@ impl Checked {
                 return Err(refused(why));
             }
             rules.release.add_service(service);
+        }
+        if app.is_typed() {
+            rules.release.add_service(FORMAT_2);
         }
         let mut release = rules.release.clone();
         if rules.awaits_all_members {

@@ -26,6 +26,9 @@ use crate::server::shutdown_guard::InUse;
 /// The first version of the transport whose nodes obey the version of the cluster.
 const PROTOCOL_WITH_UPGRADES: u16 = 3;
 
+/// The first version of the transport whose nodes know format 2.
+const PROTOCOL_WITH_FORMAT_2: u16 = 6;
+
 /// A log that a server can run.
 pub(super) trait Log:
     ReplicatedLog<Detail: Send + Sync, Message: Encode + Decode + Send> + Send + 'static
@@ -157,8 +160,10 @@ fn transport_config(
     let builder = builder.on_inquiry(move |from, request| responder.answer(from, request));
 
     // A node of `4cfb0ae` ignores upgrades and would diverge, so it must neither follow nor lead.
+    // A node that cannot apply format 2 must not become a voter, which the next entry would stop.
     let engine = Arc::clone(&parts.engine.shared);
     let builder = builder.oldest_protocol(move || match engine.version() {
+        _ if engine.has_format_2() => PROTOCOL_WITH_FORMAT_2,
         0 => PROTOCOL,
         _ => PROTOCOL_WITH_UPGRADES,
     });

@@ -87,8 +87,11 @@ impl Opened {
             return Err(StartError::NoData(settings.data.to_path_buf()));
         }
 
-        check_database(&engine, &restored, &settings)?;
         let (book, mut volume) = read_directory(&runtime, &settings, &restored).await?;
+        let is_new_restore = is_new_restore(&restored, &volume);
+        if !is_new_restore {
+            check_database(&engine, &restored, &settings)?;
+        }
         if has_own_storage {
             let (path, log) = (settings.data.clone(), volume.log.clone());
             let kind = runtime.unblock(move || own_storage::check(&path, log.as_ref()));
@@ -113,7 +116,10 @@ impl Opened {
             .read_clock(settings.id, unix_ms(SystemTime::now()), runtime.now());
 
         let path = settings.data.clone();
-        let engine = runtime.unblock(move || keep_origin(engine, &path)).await?;
+        let mut engine = runtime.unblock(move || keep_origin(engine, &path)).await?;
+        if is_new_restore && engine.applied() > restored.last() {
+            engine.disregard_database();
+        }
         for warning in checked.warnings {
             settings.report(&Event::Warning(warning));
         }
@@ -242,6 +248,13 @@ async fn open_log(
             None => Box::new(wal),
         }
     })
+}
+
+/// Returns whether the log is still the bare snapshot of a restore. The database may then be that of
+/// an earlier restore, whose indexes are in no order with these.
+fn is_new_restore(log: &Restored, volume: &Volume) -> bool {
+    let past = volume.announcement.as_ref().and_then(|it| it.past);
+    past.is_some_and(|it| it.is_restored) && log.snapshot.is_some() && log.last() == log.compacted.0
 }
 
 /// Refuses a database that is ahead of the log, before the node records anything or contacts a peer.

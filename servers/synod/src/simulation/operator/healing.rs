@@ -437,6 +437,7 @@ impl Operator {
         let state = self.world.kernel.history.recover();
         let genesis = protocol.genesis(id, &[id], self.world.kernel.history.index(state));
         self.bystander.restored.push(genesis.cluster);
+        self.world.kernel.on_restore(genesis.cluster, state);
         let image = &mut self.world.site.hosts[host].drive.image;
         image.rebuild(genesis, state);
         image.regrow = Some(emptied);
@@ -444,7 +445,7 @@ impl Operator {
     }
 
     /// Follows "Recovering from a lost majority" for numbered nodes, and "Restoring".
-    fn restore_backup(&mut self) {
+    pub(super) fn restore_backup(&mut self) {
         let script = self.world.kernel.script.clone();
         let list = self.present_list();
         let state = self.world.kernel.history.recover();
@@ -460,7 +461,10 @@ impl Operator {
             let genesis = script
                 .protocol
                 .genesis(announcement.own.node, &voters, index);
-            self.bystander.restored.push(genesis.cluster);
+            if node == 0 {
+                self.bystander.restored.push(genesis.cluster);
+                self.world.kernel.on_restore(genesis.cluster, state);
+            }
             let mut image = Image {
                 announcement: Some(announcement),
                 ..Image::default()

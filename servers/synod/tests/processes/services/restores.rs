@@ -1,0 +1,279 @@
+//! The services after a restore, and in a cluster that takes the place of a lost one.
+
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use synod::core::Encode as _;
+use synod::core::session::SessionCommand;
+use synod::id::{Layout, Seats, Segments, TokioClock};
+use synod::lock::{Locks, Token};
+use synod::store::Store as _;
+use synod::{Client, RestoreOptions, Server};
+use synod_testkit::wait::eventually;
+
+use super::{HOUR, SECOND, try_lock, with_all};
+use crate::fake::{Command, Disk};
+use crate::support::{Counters, PATIENCE, Site, assert_says, open_locks, patient, serve, soon};
+
+async fn founded() -> (Site, Server<Counters>) {
+    let site = Site::new(1);
+    let server = serve(with_all(site.node(1).found(true))).await;
+    (site, server)
+}
+
+async fn backup(site: &Site) -> PathBuf {
+    let file = site.root.path().join("backup");
+    site.admin().backup(&file).await.unwrap();
+    file
+}
+
+/// Sets the time of a cluster an hour ahead, as the first command under such clocks does.
+async fn set_time_ahead(server: &Server<Counters>) {
+    let time = (SystemTime::now() + HOUR).duration_since(UNIX_EPOCH);
+    let time = time.unwrap().as_millis() as u64;
+    server.ready(PATIENCE).await.unwrap();
+    let entry = SessionCommand::Open { nonce: 1, time }.to_bytes();
+    server.node().propose(entry).await.unwrap();
+}
+
+/// Takes a lock and releases it, and returns its token.
+async fn take_briefly(locks: &Locks, name: &str, ttl: Duration) -> Token {
+    let held = soon(locks.acquire(name, ttl).into_future()).await.unwrap();
+    let token = held.fence().token();
+    held.release().await.unwrap();
+    token
+}
+
+/// Returns the locks of the service, and those on the store.
+fn both_locks(client: &Client<Counters>) -> [Locks; 2] {
+    let on_store = Locks::start(client.store()).unwrap();
+    [open_locks(client.locks()), on_store]
+}
+
+async fn take_seat(client: &Client<Counters>, reservation: Duration) -> u64 {
+    let seats = Seats::new(client.store(), TokioClock::new()).reservation(reservation);
+    let seats = seats.worker(synod::id::Worker(0));
+    let (ids, _) = soon(seats.take("orders", Layout::BIGINT)).await.unwrap();
+    ids.next().unwrap().into()
+}
+
+/// Restores a backup into a cluster of one node.
+async fn restored(file: &Path, name: &str) -> (Site, Server<Counters>) {
+    let site = Site::new(1);
+    // The indexes of all restored clusters are then equal.
+    let options = RestoreOptions::new(name).index_gap(1000);
+    site.node(1).restore(file, options).await.unwrap();
+    let server = serve(with_all(site.node(1))).await;
+    (site, server)
+}
+
+async fn next_ticket(client: &Client<Counters>) -> u64 {
+    let segments = Segments::new(client.store(), TokioClock::new());
+    segments.start_at("tickets", 1).await.unwrap();
+    let (tickets, _) = segments.take("tickets").await.unwrap();
+    tickets.next().unwrap().into()
+}
+
+#[tokio::test]
+async fn no_restore_repeats_a_token_or_a_number_of_a_counter() {
+    let site = Site::new(1);
+    let server = serve(with_all(site.node(1).found(true))).await;
+    let files = ["early", "late"].map(|name| site.root.path().join(name));
+    let mut greatest = 0;
+    for file in &files {
+        patient(&server).submit("a".into()).await.unwrap();
+        site.admin().backup(file).await.unwrap();
+        greatest = next_ticket(&patient(&server)).await;
+    }
+    assert_eq!(greatest, 1001);
+
+    // The early backup has no counter, and no service at all.
+    let mut last_token = Token(0);
+    for (file, name) in [(1, "first"), (1, "second"), (0, "third")] {
+        let (site, server) = restored(&files[file], name).await;
+        let ticket = next_ticket(&patient(&server)).await;
+        assert!(ticket >= greatest + 1000, "{ticket} after {greatest}");
+        assert!(ticket < 1 << 53);
+        let lock = async || try_lock(&patient(&server), name, 1, SECOND / 2).await;
+        eventually(async || lock().await.is_some()).await;
+        let token = lock().await.unwrap().token();
+        assert!(token.0 > last_token.0 + 1000, "{token} after {last_token}");
+        last_token = token;
+
+        // A restart does not count as another restore.
+        server.shutdown().await.unwrap();
+        let server = serve(with_all(site.node(1))).await;
+        greatest = next_ticket(&patient(&server)).await;
+        assert_eq!(greatest, ticket + 1000);
+    }
+}
+
+#[tokio::test]
+async fn after_a_restore_locks_and_ids_wait_for_the_grants_that_it_has_lost() {
+    let site = Site::new(1);
+    let server = serve(with_all(site.node(1).found(true))).await;
+    let file = site.root.path().join("backup");
+    let in_backup = try_lock(&patient(&server), "long", 1, HOUR).await.unwrap();
+    site.admin().backup(&file).await.unwrap();
+    let lost = try_lock(&patient(&server), "job", 1, 2 * SECOND)
+        .await
+        .unwrap();
+    server.shutdown().await.unwrap();
+
+    let began = Instant::now();
+    let (_site, server) = restored(&file, "second").await;
+    let client = patient(&server);
+    for fence in [&in_backup, &lost] {
+        assert_says(client.submit_fenced(fence, "a".into()).await, "no longer");
+    }
+    let lock = async {
+        let locks = open_locks(client.locks());
+        let held = locks.acquire("job", 2 * SECOND).await.unwrap();
+        assert!(began.elapsed() >= 2 * SECOND);
+        assert!(held.fence().token() > lost.token());
+        assert_eq!(try_lock(&client, "long", 2, SECOND).await, None);
+    };
+    let ids = async {
+        let seats = Seats::new(client.store(), TokioClock::new()).reservation(3 * SECOND);
+        let (ids, _refills) = seats.take("orders", Layout::BIGINT).await.unwrap();
+        assert!(began.elapsed() >= 3 * SECOND);
+        ids.next().unwrap();
+    };
+    soon(async { tokio::join!(lock, ids) }).await;
+}
+
+#[tokio::test]
+async fn records_and_locks_that_the_backup_lacks_do_not_begin_again() {
+    let (site, server) = founded().await;
+    let store = patient(&server).store();
+    assert_eq!(store.write("early", 0, "a".into()).await, Ok(true));
+    let file = backup(&site).await;
+    assert_eq!(store.write("owner", 0, "ada".into()).await, Ok(true));
+    let lost = store.read("owner").await.unwrap().version;
+    assert_eq!(lost, 1);
+    let lost_token = take_briefly(&Locks::start(store).unwrap(), "job", SECOND).await;
+    server.shutdown().await.unwrap();
+
+    let began = Instant::now();
+    let (_site, server) = restored(&file, "second").await;
+    let store = patient(&server).store();
+    assert_eq!(store.read("owner").await.unwrap().version, 0);
+    assert_eq!(store.write("owner", 0, "bob".into()).await, Ok(true));
+    assert_eq!(store.write("owner", lost, "ada".into()).await, Ok(false));
+    assert_eq!(store.write("owner", 0, "eve".into()).await, Ok(false));
+    let token = take_briefly(&Locks::start(store).unwrap(), "job", 2 * SECOND).await;
+    assert!(token > lost_token, "{token} after {lost_token}");
+    assert!(began.elapsed() >= 2 * SECOND);
+}
+
+#[tokio::test]
+async fn a_new_cluster_accepts_no_fence_of_the_lost_one() {
+    let mut lost = Vec::new();
+    for _ in 0..2 {
+        let (_site, server) = founded().await;
+        let client = patient(&server);
+        let fence = try_lock(&client, "job", 1, HOUR).await.unwrap();
+        let on_store = take_briefly(&Locks::start(client.store()).unwrap(), "job", HOUR).await;
+        if let Some((lost_fence, lost_on_store)) = lost.pop() {
+            let stale = client.submit_fenced(&lost_fence, "a".into()).await;
+            assert_says(stale, "no longer");
+            assert!(fence.token() > lost_fence.token() && on_store > lost_on_store);
+        }
+        lost.push((fence, on_store));
+    }
+}
+
+#[tokio::test]
+async fn a_time_that_was_ahead_neither_lengthens_a_wait_nor_repeats_ids() {
+    let (site, server) = founded().await;
+    set_time_ahead(&server).await;
+    next_ticket(&patient(&server)).await;
+    let file = backup(&site).await;
+
+    let mut last = 0;
+    for name in ["first", "second"] {
+        let (_site, server) = restored(&file, name).await;
+        let client = patient(&server);
+        let ticket = next_ticket(&client).await;
+        assert!(ticket > last, "{ticket} after {last}");
+        last = ticket;
+        for locks in both_locks(&client) {
+            take_briefly(&locks, "job", SECOND / 2).await;
+        }
+        take_seat(&client, 3 * SECOND).await;
+    }
+}
+
+#[tokio::test]
+async fn a_step_of_the_time_does_not_shorten_a_wait() {
+    let (site, server) = founded().await;
+    next_ticket(&patient(&server)).await;
+    let (_site, server) = restored(&backup(&site).await, "second").await;
+    let client = patient(&server);
+    assert_eq!(try_lock(&client, "job", 1, HOUR / 2).await, None);
+    set_time_ahead(&server).await;
+    assert_eq!(try_lock(&client, "job", 1, HOUR / 2).await, None);
+}
+
+#[tokio::test]
+async fn a_wait_lasts_as_long_as_the_longest_lease_that_was_ever_granted() {
+    let (site, server) = founded().await;
+    let client = patient(&server);
+    let locks = open_locks(client.locks());
+    take_briefly(&locks, "other", 3 * SECOND).await;
+    // The lock of a daily job must not stop all others for a day.
+    take_briefly(&locks, "daily", 24 * HOUR).await;
+    take_seat(&client, 5 * SECOND).await;
+    let file = backup(&site).await;
+
+    let began = Instant::now();
+    let (site, mut server) = restored(&file, "second").await;
+    let client = patient(&server);
+    let [locks, on_store] = both_locks(&client);
+    let wait_for = async |locks| {
+        take_briefly(locks, "job", SECOND / 10).await;
+        began.elapsed()
+    };
+    let seat = async {
+        take_seat(&client, 3 * SECOND).await;
+        began.elapsed()
+    };
+    let (lock, on_store, seat) = tokio::join!(wait_for(&locks), wait_for(&on_store), seat);
+    assert!(lock >= 3 * SECOND, "{lock:?}");
+    assert!(on_store.min(seat) >= 7 * SECOND, "{on_store:?} {seat:?}");
+
+    // The time that has passed outlasts a restart.
+    server.shutdown().await.unwrap();
+    server = serve(with_all(site.node(1))).await;
+    assert!(
+        try_lock(&patient(&server), "later", 1, SECOND)
+            .await
+            .is_some()
+    );
+}
+
+#[tokio::test]
+async fn a_restore_replaces_the_database_of_an_earlier_one_with_greater_indexes() {
+    let (site, disk) = (Site::new(1), Disk::default());
+    let start = async |node| with_all(node).start_durable(disk.open()).await.unwrap();
+    let server = start(site.node(1).found(true)).await;
+    let add = |word: &str| Command::Add(word.into());
+    patient(&server).submit(add("saved")).await.unwrap();
+    let file = backup(&site).await;
+    server.shutdown().await.unwrap();
+
+    for (name, gap) in [("first", 1 << 42), ("second", 1 << 41)] {
+        let site = Site::new(1);
+        let options = RestoreOptions::new(name).index_gap(gap);
+        site.node(1).restore(&file, options).await.unwrap();
+        // The second start continues from the database.
+        for expected in ["v1 saved".into(), format!("v1 saved {name}")] {
+            let server = start(site.node(1)).await;
+            let client = patient(&server);
+            assert_eq!(client.query(&()).await.unwrap(), expected);
+            client.submit(add(name)).await.unwrap();
+            eventually(async || try_lock(&client, name, 1, SECOND / 10).await.is_some()).await;
+            server.shutdown().await.unwrap();
+        }
+    }
+}
