@@ -55,7 +55,9 @@ async fn versions(store: &impl Store, name: &str) -> Result<(), Violation> {
     let first = store.read(name).await?;
     let rule = "an absent record is empty and has version 0";
     equal(rule, (first.version, first.value.len()), (0, 0))?;
-    for version in 0..3 {
+    let was_restored = store.last_restore().await?.is_some();
+    let mut version = 0;
+    for _ in 0..3 {
         for later in [version + 1, 1 << 62] {
             let is_written = store.write(name, later, value(0)).await?;
             equal("a write for a later version fails", is_written, false)?;
@@ -71,14 +73,20 @@ async fn versions(store: &impl Store, name: &str) -> Result<(), Violation> {
         let record = store.read(name).await?;
         let rule = "a store tells the time always or never";
         equal(rule, record.now.is_some(), first.now.is_some())?;
-        let expected = (version + 1, value(winners[0]));
+        let may_skip = was_restored && version == 0;
+        version = if may_skip {
+            record.version.max(1)
+        } else {
+            version + 1
+        };
+        let expected = (version, value(winners[0]));
         let rule = "a read returns the last write";
         equal(rule, (record.version, record.value), expected)?;
     }
-    store.write(name, 3, Bytes::new()).await?;
+    store.write(name, version, Bytes::new()).await?;
     let record = store.read(name).await?;
     let rule = "an empty value keeps its version";
-    equal(rule, (record.version, record.value.len()), (4, 0))
+    equal(rule, (record.version, record.value.len()), (version + 1, 0))
 }
 
 async fn names(store: &impl Store, prefix: &str) -> Result<(), Violation> {

@@ -33,6 +33,9 @@ pub mod system;
 mod table;
 
 pub use error::StoreError;
+#[cfg(feature = "std")]
+#[doc(hidden)]
+pub use store::Delay;
 pub use strength::{BestEffort, Linearizable, Strength};
 #[cfg(feature = "std")]
 pub use {

@@ -30,6 +30,10 @@ pub trait Store: Send + Sync + 'static {
     /// Stores `value` with the version `expected + 1`, if the version is still `expected`. Returns
     /// `true` only if this call has done so and the value is durable, and `false` only if this call
     /// has changed nothing.
+    ///
+    /// After a restore, the store of a `synod` server begins a new record with a greater version
+    /// than 1, because the lost writes may have used the small ones. So read a record after you
+    /// have created it, if its version is your token.
     async fn write(&self, name: &str, expected: u64, value: Bytes) -> Result<bool, StoreError>;
 
     /// Returns the first `limit` names after `after`, in the order of their bytes. Only the
@@ -76,9 +80,8 @@ pub trait Store: Send + Sync + 'static {
         Ok(None)
     }
 
-    /// Works as `write` does, for a value that grants a lease of this length. After a restore, a
-    /// store may instead return how long the lease must still wait for those that were lost. Only
-    /// the stores of this project override it.
+    /// Works as `write` does, for a value that grants a lease of this length. Only the stores of
+    /// this project override it.
     #[doc(hidden)]
     async fn write_lease(
         &self,
@@ -86,9 +89,19 @@ pub trait Store: Send + Sync + 'static {
         expected: u64,
         value: Bytes,
         _length: Duration,
-    ) -> Result<Result<bool, Duration>, StoreError> {
+    ) -> Result<Result<bool, Delay>, StoreError> {
         self.write(name, expected, value).await.map(Ok)
     }
+}
+
+/// Why [`Store::write_lease`] has not written: a restore may have lost leases that still last.
+#[doc(hidden)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Delay {
+    /// The new lease must wait for this time, and then ask again.
+    For(Duration),
+    /// The store does not count the time, and knows only [`Store::last_restore`].
+    Unknown,
 }
 
 /// The result of [`Store::read`].

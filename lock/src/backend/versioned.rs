@@ -18,7 +18,7 @@ use futures::future::{Either, join_all, select};
 use futures::stream::{self, BoxStream, StreamExt as _};
 use synod_core::machine::{Backoff, mix};
 use synod_core::{Clock, Decode as _, Encode as _, Instant};
-use synod_store::Store;
+use synod_store::{Delay, Store};
 use synod_time::timeout;
 
 use super::server::{Backend, LockServer};
@@ -132,7 +132,8 @@ impl<S: LockStore> Versioned<S> {
                 _ => None,
             };
             // The version is the token, so a write has room for one grant.
-            if grant.and(ttl).is_some() || sender.is_canceled() {
+            let is_surplus = grant.is_some() && ttl.is_some();
+            if is_surplus || sender.is_canceled() {
                 return false;
             }
             let applied = state.apply(now, version, request);
@@ -146,10 +147,11 @@ impl<S: LockStore> Versioned<S> {
         let is_stored = match (grant, self.store.as_store()) {
             (None, _) if state == before => true,
             (Some((position, ttl)), Some(store)) => {
-                let written = store.write_lease(name, version - 1, value, ttl).await;
-                match written.map_err(ServerError::from_store)? {
+                let written = store.write_lease(name, version - 1, value.clone(), ttl);
+                match written.await.map_err(ServerError::from_store)? {
                     Ok(is_stored) => is_stored,
-                    Err(rest) => return Ok(postpone(results, position, rest)),
+                    Err(Delay::For(rest)) => return Ok(postpone(results, position, rest)),
+                    Err(Delay::Unknown) => self.store.write(name, version - 1, value).await?,
                 }
             }
             // A grant uses up its token, even if a release in the same batch has undone it.
@@ -298,7 +300,9 @@ impl<S: LockStore> LockServer for Versioned<S> {
                 Some(answer) => answer?,
                 None => self.swap(request).await?,
             };
-            if let Outcome::Blocked { retry_after, .. } = &mut outcome
+            // No release ends the wait after a restore, so nothing is gained by polling.
+            if !outcome.is_blocked_by_restore()
+                && let Outcome::Blocked { retry_after, .. } = &mut outcome
                 && !self.has_wakeups.load(Ordering::Relaxed)
             {
                 *retry_after = POLL.min(*retry_after);

@@ -15,7 +15,7 @@ mod reachability;
 mod readiness;
 mod service;
 
-pub(crate) use builtin::{open, propose};
+pub(crate) use builtin::{loaded_status, open, propose};
 pub(crate) use doors::Doors;
 pub(crate) use gate::{Gate, Question, Rules};
 pub(crate) use listener::accept;

@@ -15,7 +15,7 @@ mod succession;
 
 pub(crate) use announcement::{Announcement, Contact, FORMAT_2, Release, View};
 pub(crate) use contacts::Contacts;
-pub(crate) use contacts::{has_running_member_without, without_service};
+pub(crate) use contacts::{has_known_member_without, without_service};
 pub(crate) use identity::{Peers, Setup, StorageKind, Volume};
 #[cfg(test)]
 pub(crate) use interface::Bug;

@@ -123,7 +123,7 @@ impl Seats {
                 requested: layout.fields(),
             }),
         };
-        self.0.access.await_start().await?;
+        self.0.access.last_restore().await?;
         let key = layout_key(name);
         self.0.access.update(&key, parse_layout, agree).await?;
         let seat = Seat {

@@ -8,6 +8,7 @@ use core::time::Duration;
 use std::sync::Mutex;
 
 use synod_monitor::Task;
+use synod_store::Delay;
 
 use super::record::{Holder, Interval, WorkerRecord};
 use crate::error::ReserveError;
@@ -21,6 +22,9 @@ use crate::time::UnixTime;
 
 /// The most worker numbers that one attempt reads.
 const MAX_TRIED: u32 = 1024;
+
+/// The most by which a wait after a restore grows if the store's time is ahead of this clock.
+const MAX_SKEW: Duration = Duration::from_mins(1);
 
 /// The shortest pause during the wait after a restore. The store counts that time in steps.
 const RESTORE_PAUSE: Duration = Duration::from_millis(100);
@@ -80,15 +84,20 @@ impl Seat {
         worker: Worker,
         confirmed: &WorkerRecord,
     ) -> Result<Option<WorkerRecord>, ReserveError> {
-        self.update(worker, |_, stored| {
+        let decide = |_, stored| {
             let wanted = self.lease_from(self.wanted_start()?);
             let record = confirmed.reconcile(stored);
             Ok(match record.and_then(|record| record.extend(wanted)) {
                 Some(record) => Change::Write(record.to_string(), Some(record)),
                 None => Change::Keep(None),
             })
-        })
-        .await
+        };
+        // The store may not have known the length at the grant. But a holder does not wait after
+        // a restore, because the others wait for this write.
+        match self.update_lease(worker, &decide).await? {
+            Ok(record) => Ok(record),
+            Err(_) => self.update(worker, &decide).await,
+        }
     }
 
     /// Takes the first free worker number, beginning with the last one or a random one.
@@ -146,21 +155,46 @@ impl Seat {
             Ok(Change::Write(record.to_string(), Ok(record)))
         };
 
-        let Settings { access, .. } = &self.settings;
-        let key = WorkerRecord::key(&self.name, worker);
-        let length = Some(self.settings.reservation + 2 * BURST);
         loop {
-            let update = access.update_lease(&key, WorkerRecord::parse, length, &decide);
-            let rest = match update.await? {
+            match self.update_lease(worker, &decide).await? {
                 Ok(outcome) => return Ok(outcome),
-                Err(rest) => rest.max(RESTORE_PAUSE),
-            };
-            let now = access.clock.now();
+                Err(Delay::For(rest)) => self.wait(rest.max(RESTORE_PAUSE), task).await,
+                Err(Delay::Unknown) => break,
+            }
+        }
+        // Only wall clocks can tell when the lost leases end. They are taken to be as long as this one.
+        if let Some(restored) = self.settings.access.last_restore().await? {
+            let rest = (restored + self.longest_lease()).since(self.settings.now());
+            self.wait(rest.min(self.longest_lease() + MAX_SKEW), task)
+                .await;
+        }
+        self.update(worker, &decide).await
+    }
+
+    /// Waits for leases that a restore of the store may have lost.
+    async fn wait(&self, rest: Duration, task: &Task) {
+        let clock = &self.settings.access.clock;
+        let now = clock.now();
+        if !rest.is_zero() {
             let cause = format!("waits {rest:.0?} for leases that a restore may have lost");
             task.failed(now, cause);
-            access.clock.sleep_until(now + rest).await;
+            clock.sleep_until(now + rest).await;
             task.idle();
         }
+    }
+
+    fn longest_lease(&self) -> Duration {
+        self.settings.reservation + 2 * BURST
+    }
+
+    async fn update_lease<T>(
+        &self,
+        worker: Worker,
+        decide: impl Fn(u64, Option<WorkerRecord>) -> Result<Change<T>, ReserveError>,
+    ) -> Result<Result<T, Delay>, ReserveError> {
+        let key = WorkerRecord::key(&self.name, worker);
+        let (access, length) = (&self.settings.access, Some(self.longest_lease()));
+        (access.update_lease(&key, WorkerRecord::parse, length, decide)).await
     }
 
     async fn update<T>(

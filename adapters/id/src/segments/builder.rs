@@ -70,7 +70,7 @@ impl Segments {
             let next = first.max(stored.unwrap_or(first));
             Ok(Change::Write(format_counter(next), ()))
         };
-        self.access.await_start().await?;
+        self.access.last_restore().await?;
         let key = counter_key(name);
         self.access.update(&key, parse_counter, raise).await
     }
@@ -89,7 +89,7 @@ impl Segments {
             let rule = format!("min_size ({min_size}) must be between 1 and {MAX_SIZE}");
             return Err(InvalidSetting(rule).into());
         }
-        self.access.await_start().await?;
+        self.access.last_restore().await?;
         let supply = Supply {
             access: self.access.clone(),
             name: name.into(),

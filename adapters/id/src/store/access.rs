@@ -7,12 +7,15 @@ use alloc::vec::Vec;
 use core::fmt;
 use core::time::Duration;
 
+use synod_store::Delay;
+
 use synod_time::{Backoff, Clock, timeout};
 
 use super::interface::Store;
 use crate::error::{InvalidSetting, ReserveError, StoreError};
 use crate::is_planted;
 use crate::sync::random;
+use crate::time::UnixTime;
 
 /// The start of every value. A line end follows the content, so a truncated number is not read as a smaller one.
 const FORMAT: &str = "synod-id 1 ";
@@ -43,9 +46,9 @@ impl Access {
         }
     }
 
-    /// Waits for a store that is starting.
-    pub(crate) async fn await_start(&self) -> Result<(), StoreError> {
-        self.store.last_restore().await.map(drop)
+    /// Waits for a store that is starting, and returns when it has last lost writes, if it knows.
+    pub(crate) async fn last_restore(&self) -> Result<Option<UnixTime>, StoreError> {
+        Ok(self.store.last_restore().await?.map(UnixTime::from_millis))
     }
 
     /// Returns the version of a record, and its content if it has any.
@@ -81,14 +84,14 @@ impl Access {
     }
 
     /// Works as [`update`](Self::update) does, for a write that grants a lease of this length.
-    /// Returns `Ok(Err(_))` with the time that the lease must still wait after a restore of the store.
+    /// Returns `Ok(Err(_))` if the store has not written because it was restored.
     pub(crate) async fn update_lease<R, T>(
         &self,
         key: &str,
         parse: fn(&str) -> Option<R>,
         length: Option<Duration>,
         decide: impl Fn(u64, Option<R>) -> Result<Change<T>, ReserveError>,
-    ) -> Result<Result<T, Duration>, ReserveError> {
+    ) -> Result<Result<T, Delay>, ReserveError> {
         for conflicts in 0..MAX_CONFLICTS {
             let (version, content) = self.read(key, parse).await?;
             let (content, result) = match decide(version, content)? {
@@ -112,7 +115,7 @@ impl Access {
         expected: u64,
         content: &str,
         lease: Option<Duration>,
-    ) -> Result<Result<bool, Duration>, StoreError> {
+    ) -> Result<Result<bool, Delay>, StoreError> {
         let (store, value) = (&self.store, seal(content));
         let write = async {
             match lease {

@@ -4,6 +4,8 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use synod_store::Delay;
+
 use crate::error::StoreError;
 
 /// A store in the terms of ids. With the feature `store`, every linearizable [`synod_store::Store`] is
@@ -37,7 +39,7 @@ pub trait Store: Send + Sync + 'static {
         expected: u64,
         value: Vec<u8>,
         _length: Duration,
-    ) -> Result<Result<bool, Duration>, StoreError> {
+    ) -> Result<Result<bool, Delay>, StoreError> {
         self.write(key, expected, value).await.map(Ok)
     }
 }

@@ -11,6 +11,8 @@ use core::convert::identity as store_error;
 use core::time::Duration;
 use std::path::Path;
 
+use synod_store::Delay;
+
 // Every `synod_store::Store` is a `LockStore`, so the feature `lock` only adds implementations.
 #[cfg(feature = "lock")]
 use synod_lock::LockStore as Shared;
@@ -94,7 +96,7 @@ macro_rules! store {
                 expected: u64,
                 value: Vec<u8>,
                 length: Duration,
-            ) -> Result<Result<bool, Duration>, StoreError> {
+            ) -> Result<Result<bool, Delay>, StoreError> {
                 let store = &(*self)$(.$field)?;
                 #[cfg(feature = "lock")]
                 let Some(store) = Shared::as_store(store) else {

@@ -9,8 +9,8 @@ use synod_lock::Token;
 use synod_lock::backend::Wakeups;
 use synod_lock::replicated::LockMachine;
 
-use super::past::{Leases, Restore};
-use super::service::{Moment, Service, admit_lease};
+use super::past::{Precautions, Restore};
+use super::service::{Moment, Service, admit_lease, note_lease};
 use crate::durable::Result;
 
 /// The longest time-to-live for which all other locks wait after a restore.
@@ -18,7 +18,7 @@ const ORDINARY: Duration = Duration::from_mins(5);
 
 impl Service for LockMachine {
     fn execute(&mut self, at: Moment<'_>, command: &Bytes) -> Bytes {
-        if let Some(Leases { longest_lock, .. }) = at.leases {
+        if let Some(Precautions { longest_lock, .. }) = at.precautions {
             if let Some(ttl) = Self::requested_ttl(command) {
                 // The table blocks an acquisition for the rest of its time-to-live.
                 let rest = admit_lease(ttl, at.since_restore, longest_lock, ORDINARY);
@@ -38,11 +38,11 @@ impl Service for LockMachine {
         self.leases()
     }
 
-    fn on_restore(&mut self, index: LogIndex, _: Restore, leases: Option<&mut Leases>) {
+    fn on_restore(&mut self, index: LogIndex, _: Restore, precautions: Option<&mut Precautions>) {
         // Format 1 has not counted the leases that it granted.
-        if let Some(Leases { longest_lock, .. }) = leases {
+        if let Some(Precautions { longest_lock, .. }) = precautions {
             for length in self.lease_lengths() {
-                admit_lease(length, None, longest_lock, ORDINARY);
+                note_lease(length, longest_lock, ORDINARY);
             }
         }
         self.revoke_all(index);

@@ -81,7 +81,7 @@ impl Past {
 
 /// What format 2 adds to the past. No wall clock affects a wait.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Leases {
+pub(super) struct Precautions {
     /// The version after which the leases on a new record begin.
     pub(super) first_version: u64,
     /// A lower bound of the time since the restore.
@@ -94,7 +94,7 @@ pub(super) struct Leases {
 synod_core::codec! {
     struct Restore { key, unix_ms };
     struct Past { restore, offset, last };
-    struct Leases {
+    struct Precautions {
         first_version, since_restore as nanos, longest_lock as nanos, longest_in_store as nanos,
     };
 }
@@ -106,8 +106,8 @@ synod_core::codec! {
 /// loses no time.
 #[derive(Default)]
 pub(crate) struct Stopwatch {
-    /// The last key and count of the services.
-    seen: Option<(u64, Duration)>,
+    /// The key of the restore at the last reading.
+    key: Option<u64>,
     /// The time since the restore at the last reading, and the instant of that reading.
     time: Duration,
     read_at: Instant,
@@ -117,9 +117,7 @@ impl Stopwatch {
     /// Takes note of the time that the services of this node have `counted` since the restore with
     /// this key. Returns the entry that would bring that time up to date.
     pub(crate) fn read(&mut self, key: u64, counted: Duration, now: Instant) -> ServiceControl {
-        // The count falls if a database of an earlier restore with the same key is replaced.
-        let continues = |(known, before)| known == key && before <= counted;
-        if self.seen.replace((key, counted)).is_some_and(continues) {
+        if self.key.replace(key) == Some(key) {
             self.time = counted.max(self.time + now.since(self.read_at));
         } else {
             self.time = counted;

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use synod_core::{Decode as _, Encode as _, LogIndex};
 
-use super::past::{Leases, Restore};
+use super::past::{Precautions, Restore};
 use super::service::{Moment, Service, admit_lease};
 use crate::encoding::{decode, encode_answer, encode_state, failure};
 use crate::replicated::{Replicated, Typed};
@@ -145,16 +145,16 @@ impl Records {
             return self.apply(command);
         };
         skip_counter(name, value, restore);
-        match &at.leases {
-            Some(leases) => self.create(name, value.clone(), leases.first_version),
+        match &at.precautions {
+            Some(precautions) => self.create(name, value.clone(), precautions.first_version),
             None => self.apply(command),
         }
     }
 
     /// Applies a write that grants a lease, or returns how long the lease must still wait.
     fn grant(&mut self, at: &mut Moment<'_>, grant: Grant) -> Result<Response, Duration> {
-        let leases = at.leases.as_mut().expect("only format 2 has grants");
-        let longest = &mut leases.longest_in_store;
+        let precautions = at.precautions.as_mut().expect("only format 2 has grants");
+        let longest = &mut precautions.longest_in_store;
         let rest = admit_lease(grant.length, at.since_restore, longest, ORDINARY);
         if !rest.is_zero() {
             return Err(rest);
@@ -164,7 +164,7 @@ impl Records {
         let Command::WriteRecord { name, expected, .. } = &grant.write;
         if *expected == 0 && name != RESTORED {
             return Ok(
-                match self.create(name, Bytes::new(), leases.first_version) {
+                match self.create(name, Bytes::new(), precautions.first_version) {
                     Response::Written | Response::Conflict => Response::Conflict,
                     Response::Full => Response::Full,
                 },
@@ -192,7 +192,9 @@ impl Service for Typed<Records> {
         let response = match decode(command) {
             Ok(write) => encode_answer(&self.0.write(&at, write)),
             Err(error) => match decode(command) {
-                Ok(grant) if at.leases.is_some() => encode_answer(&self.0.grant(&mut at, grant)),
+                Ok(grant) if at.precautions.is_some() => {
+                    encode_answer(&self.0.grant(&mut at, grant))
+                }
                 Ok(_) | Err(_) => Err(error),
             },
         };
@@ -207,7 +209,7 @@ impl Service for Typed<Records> {
         self.0.records.len()
     }
 
-    fn on_restore(&mut self, _: LogIndex, restore: Restore, _: Option<&mut Leases>) {
+    fn on_restore(&mut self, _: LogIndex, restore: Restore, _: Option<&mut Precautions>) {
         let Records { records, bytes } = &mut self.0;
         records.entry(RESTORED.into()).or_default().1 = restore.unix_ms.to_bytes();
         *bytes = 0;

@@ -10,14 +10,14 @@ use bytes::Bytes;
 use synod_core::{Decode, Encode as _, LogIndex};
 
 use super::control::ServiceControl;
-use super::past::{Leases, Past, Restore, skip};
+use super::past::{Past, Precautions, Restore, skip};
 use super::request::BuiltIn;
 use super::service::{Moment, Service};
 use crate::durable;
 use crate::encoding::failure;
 
 /// The past, and the bytes of each started service with its tag. The format precedes it, and in
-/// format 2 the [`Leases`].
+/// format 2 the [`Precautions`].
 type Checkpoint = (Past, Vec<(u8, Bytes)>);
 
 /// The services that have started. Equal calls give equal states.
@@ -26,7 +26,7 @@ pub(crate) struct Services {
     started: BTreeMap<BuiltIn, Box<dyn Service>>,
     past: Past,
     /// `None` in format 1, which has the rules of 0.1.4.
-    leases: Option<Leases>,
+    precautions: Option<Precautions>,
     /// The watches of lock clients on this node.
     #[cfg(feature = "lock")]
     pub(crate) watches: synod_lock::backend::Wakeups,
@@ -48,7 +48,7 @@ impl Services {
             index: self.past.advance(index),
             since_restore: self.since_restore(unix_ms),
             restore: self.past.restore,
-            leases: self.leases.as_mut(),
+            precautions: self.precautions.as_mut(),
         };
         let state = self.started.get_mut(&service).expect("it has started");
         Ok(state.execute(at, command))
@@ -73,14 +73,14 @@ impl Services {
         match control {
             ServiceControl::Begin { unix_ms: start } => self.begin(index, unix_ms, start),
             ServiceControl::Restored(restore) => {
-                self.leases.get_or_insert_default();
+                self.precautions.get_or_insert_default();
                 self.on_restore(index, restore);
             }
             ServiceControl::Elapsed { key, time } => {
                 if self.restored_key() == Some(key)
-                    && let Some(leases) = &mut self.leases
+                    && let Some(precautions) = &mut self.precautions
                 {
-                    leases.since_restore = time.max(leases.since_restore);
+                    precautions.since_restore = time.max(precautions.since_restore);
                 }
             }
         }
@@ -88,13 +88,13 @@ impl Services {
 
     /// Goes to format 2, in which the numbers of a new cluster begin at the time `start`.
     fn begin(&mut self, index: LogIndex, unix_ms: u64, start: u64) {
-        if self.leases.is_some() {
+        if self.precautions.is_some() {
             return;
         }
-        self.leases = Some(Leases {
+        self.precautions = Some(Precautions {
             first_version: skip(start, 0),
             since_restore: self.since_restore(unix_ms).unwrap_or_default(),
-            ..Leases::default()
+            ..Precautions::default()
         });
         // A holder may have a fence of the cluster whose place this one has taken. The tokens of a
         // cluster that is only upgraded stay small, because its users may rely on that.
@@ -110,24 +110,24 @@ impl Services {
         }
         self.past.restore = Some(restore);
         let index = self.past.skip_indexes(index, restore.unix_ms);
-        if let Some(leases) = &mut self.leases {
-            leases.first_version = restore.skip(leases.first_version);
-            leases.since_restore = Duration::ZERO;
+        if let Some(precautions) = &mut self.precautions {
+            precautions.first_version = restore.skip(precautions.first_version);
+            precautions.since_restore = Duration::ZERO;
         }
         for state in self.started.values_mut() {
-            state.on_restore(index, restore, self.leases.as_mut());
+            state.on_restore(index, restore, self.precautions.as_mut());
         }
     }
 
     /// Returns the time since the restore, if there was one, at `unix_ms` in the time of the cluster.
     fn since_restore(&self, unix_ms: u64) -> Option<Duration> {
         let by_clocks = Duration::from_millis(unix_ms.saturating_sub(self.past.restore?.unix_ms));
-        Some(self.leases.map_or(by_clocks, |it| it.since_restore))
+        Some(self.precautions.map_or(by_clocks, |it| it.since_restore))
     }
 
     /// Returns the key of the restore and the time since then, if entries must count that time.
     pub(crate) fn counted(&self) -> Option<(u64, Duration)> {
-        Some((self.restored_key()?, self.leases?.since_restore))
+        Some((self.restored_key()?, self.precautions?.since_restore))
     }
 
     /// Returns the key of the last restored cluster of which the services have taken note.
@@ -142,16 +142,16 @@ impl Services {
 
     /// Returns the whole state, or no bytes if the log has had no entry for the services.
     pub(crate) fn checkpoint(&self) -> durable::Result<Bytes> {
-        if self.started.is_empty() && self.past.restore.is_none() && self.leases.is_none() {
+        if self.started.is_empty() && self.past.restore.is_none() && self.precautions.is_none() {
             return Ok(Bytes::new());
         }
         let mut checkpoint: Checkpoint = (self.past, Vec::new());
         for (service, state) in &self.started {
             checkpoint.1.push((*service as u8, state.checkpoint()?));
         }
-        Ok(match self.leases {
+        Ok(match self.precautions {
             None => (1_u8, checkpoint).to_bytes(),
-            Some(leases) => (2_u8, (leases, checkpoint)).to_bytes(),
+            Some(precautions) => (2_u8, (precautions, checkpoint)).to_bytes(),
         })
     }
 
@@ -159,14 +159,14 @@ impl Services {
     pub(crate) fn load(&mut self, input: &mut Bytes) -> durable::Result<()> {
         self.started.clear();
         self.past = Past::default();
-        self.leases = None;
+        self.precautions = None;
         if input.is_empty() {
             return Ok(());
         }
         let later = "a later release of synod has stored the services; start that release";
-        self.leases = match u8::decode(input)? {
+        self.precautions = match u8::decode(input)? {
             1 => None,
-            2 => Some(Leases::decode(input)?),
+            2 => Some(Precautions::decode(input)?),
             _ => return Err(later.into()),
         };
         let (past, snapshots) = Checkpoint::decode(input)?;
@@ -254,9 +254,9 @@ mod tests {
             let time = Duration::from_nanos(nanos);
             services.control(LogIndex(7), 0, ServiceControl::Elapsed { key, time });
         }
-        let leases = services.leases.as_mut().unwrap();
-        leases.longest_lock = Duration::from_nanos(4);
-        leases.longest_in_store = Duration::from_nanos(5);
+        let precautions = services.precautions.as_mut().unwrap();
+        precautions.longest_lock = Duration::from_nanos(4);
+        precautions.longest_in_store = Duration::from_nanos(5);
 
         let checkpoint = services.checkpoint().unwrap();
         let golden = "02 401f000000000000 0300000000000000 0400000000000000 0500000000000000

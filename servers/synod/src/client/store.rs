@@ -1,11 +1,11 @@
 //! A client of the records as a store.
 
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use bytes::Bytes;
 use synod_core::Clock as _;
-use synod_store::{Linearizable, Record, Store, StoreError};
+use synod_store::{Delay, Linearizable, Record, Store, StoreError};
 
 use super::Client;
 use super::typed::encode;
@@ -51,30 +51,23 @@ impl Store for Client<Records> {
         expected: u64,
         value: Bytes,
         length: Duration,
-    ) -> Result<Result<bool, Duration>, StoreError> {
-        if self.raw.service().is_some() {
-            let write = Command::WriteRecord {
-                name: name.into(),
-                expected,
-                value: value.clone(),
-            };
-            let grant = encode(&Grant { length, write }).map_err(store_error)?;
-            let response = self.raw.submit(grant).await.map_err(store_error)?;
-            match decode_result(&response) {
-                Ok(Ok(response)) => return is_written(response, name).map(Ok),
-                Ok(Err(rest)) => return Ok(Err(rest)),
-                // Format 1 cannot decode a grant, and has only the time of its restore.
-                Err(_) => {}
-            }
-            let restored = records::restored_at(self.read(records::RESTORED).await?.value);
-            let end = restored.map_or(UNIX_EPOCH, |it| {
-                UNIX_EPOCH + Duration::from_millis(it) + length
-            });
-            if let Ok(rest) = end.duration_since(SystemTime::now()) {
-                return Ok(Err(rest));
-            }
+    ) -> Result<Result<bool, Delay>, StoreError> {
+        if self.raw.service().is_none() {
+            return self.write(name, expected, value).await.map(Ok);
         }
-        self.write(name, expected, value).await.map(Ok)
+        let write = Command::WriteRecord {
+            name: name.into(),
+            expected,
+            value,
+        };
+        let grant = encode(&Grant { length, write }).map_err(store_error)?;
+        let response = self.raw.submit(grant).await.map_err(store_error)?;
+        match decode_result(&response) {
+            Ok(Ok(response)) => is_written(response, name).map(Ok),
+            Ok(Err(rest)) => Ok(Err(Delay::For(rest))),
+            // Format 1 cannot decode a grant.
+            Err(_) => Ok(Err(Delay::Unknown)),
+        }
     }
 
     async fn names(&self, after: &str, limit: usize) -> Result<Vec<Arc<str>>, StoreError> {

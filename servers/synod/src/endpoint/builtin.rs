@@ -2,6 +2,7 @@
 //! that they have in common, and it must know of a restore.
 
 use synod_core::client::ClientAnswer;
+use synod_core::replicated_log::Status;
 use synod_core::session::SessionCommand;
 use synod_core::{Clock as _, Encode as _};
 use synod_time::timeout;
@@ -11,7 +12,7 @@ use super::readiness::Readiness;
 use crate::builtin::{BuiltIn, Restore, ServiceControl, starting_time};
 use crate::engine::Control;
 use crate::failure::UPGRADE_MEMBERS;
-use crate::membership::{FORMAT_2, has_running_member_without, without_service};
+use crate::membership::{FORMAT_2, has_known_member_without, without_service};
 use crate::runtime::{fresh_seed, lock};
 use crate::wire::{ATTEMPT, SLOW_SYNCS};
 
@@ -22,6 +23,7 @@ pub(crate) async fn open(
     service: BuiltIn,
     is_command: bool,
 ) -> Result<(), ClientAnswer> {
+    let status = loaded_status(gate).await.ok_or(ClientAnswer::NotLeader)?;
     if obstacle(gate, service).is_some() {
         // This node may lack the first command of the service, or the news of a restarted peer.
         let caught_up = readiness.wait(ATTEMPT).await;
@@ -29,16 +31,25 @@ pub(crate) async fn open(
         gate.runtime.sleep(GOSSIP).await;
         obstacle(gate, service).map_or(Ok(()), |why| Err(ClientAnswer::Refused(why)))?;
     }
-    note_restore(gate).await.ok_or(ClientAnswer::NotLeader)?;
+    let noted = note_restore(gate, &status).await;
+    noted.ok_or(ClientAnswer::NotLeader)?;
     // A mere query must not close the way back to an earlier release.
     let has_started = has_started(gate, service);
     if has_started || is_command {
-        raise_format(gate).await.ok_or(ClientAnswer::NotLeader)?;
+        let raised = raise_format(gate, service).await;
+        raised.ok_or(ClientAnswer::NotLeader)?;
     }
     if has_started {
         gate.doors.open(service);
     }
     Ok(())
+}
+
+/// Returns the status of the node, unless its services may still be those of a database that the
+/// snapshot of a restore is about to replace.
+pub(crate) async fn loaded_status(gate: &Gate) -> Option<Status> {
+    let status = gate.node.status().await.ok()?;
+    (status.applied >= status.snapshot).then_some(status)
 }
 
 fn has_started(gate: &Gate, service: BuiltIn) -> bool {
@@ -65,16 +76,15 @@ fn obstacle(gate: &Gate, service: BuiltIn) -> Option<String> {
 
 /// Tells the services if this cluster was restored or recovered, unless they know. Returns `None`
 /// if that is not possible now.
-async fn note_restore(gate: &Gate) -> Option<()> {
-    let status = gate.node.status().await.ok()?;
+async fn note_restore(gate: &Gate, status: &Status) -> Option<()> {
     let own = lock(&gate.lifecycle).contacts.own().clone();
-    if !own.is_restored(&status)? || Some(own.key?) == gate.engine.lock().restored_key {
+    if !own.is_restored(status)? || Some(own.key?) == gate.engine.lock().restored_key {
         return Some(());
     }
     let key = own.key?;
     let unix_ms = agreed_time(gate).await?;
     // The voters of a restore have one program, so one that has not started yet is no obstacle.
-    let has_old_member = || has_running_member_without(&lock(&gate.lifecycle).contacts, FORMAT_2);
+    let has_old_member = || has_known_member_without(&lock(&gate.lifecycle).contacts, FORMAT_2);
     if has_old_member() {
         // The announcement of a peer follows its link.
         gate.runtime.sleep(GOSSIP).await;
@@ -88,11 +98,18 @@ async fn note_restore(gate: &Gate) -> Option<()> {
 }
 
 /// Begins format 2 if all members support it. Returns `None` if that is due, and not possible now.
-async fn raise_format(gate: &Gate) -> Option<()> {
-    if gate.engine.has_format_2()
-        || without_service(&lock(&gate.lifecycle).contacts, FORMAT_2).is_some()
-    {
+async fn raise_format(gate: &Gate, service: BuiltIn) -> Option<()> {
+    if gate.engine.has_format_2() {
         return Some(());
+    }
+    let has_started = has_started(gate, service);
+    {
+        let contacts = &lock(&gate.lifecycle).contacts;
+        if without_service(contacts, FORMAT_2).is_some() {
+            // A member that has just connected lacks both until it announces itself. The first
+            // command must not get format 1 by that.
+            return (has_started || without_service(contacts, service).is_none()).then_some(());
+        }
     }
     let unix_ms = starting_time(agreed_time(gate).await?, fresh_seed());
     propose(gate, ServiceControl::Begin { unix_ms }).await

@@ -86,8 +86,11 @@ async fn count_time_since_restore(endpoint: &Endpoint) -> Option<()> {
         match timeout(runtime, pause, gate.engine.wait(is_other)).await {
             Ok(changed) => changed?,
             Err(_) if endpoint.node.leader() == Some(endpoint.node.node()) => {
-                // After a failure, the next entry makes up for this one.
-                endpoint::propose(gate, stopwatch.read(key, counted, runtime.now())).await;
+                let is_loaded = endpoint::loaded_status(gate).await.is_some();
+                if is_loaded && gate.engine.lock().counted == Some((key, counted)) {
+                    // After a failure, the next entry makes up for this one.
+                    endpoint::propose(gate, stopwatch.read(key, counted, runtime.now())).await;
+                }
             }
             Err(_) => {}
         }

@@ -100,10 +100,11 @@ pub(crate) fn without_service(of: &Contacts, service: impl Display) -> Option<Ve
     (!is_unanimous).then(|| members.into_iter().map(|node| of.label(node)).collect())
 }
 
-/// Returns whether a member runs that is not known to have a service.
-pub(crate) fn has_running_member_without(of: &Contacts, service: impl Display) -> bool {
+/// Returns whether a member may lack a service. One that has not run so far does not count.
+pub(crate) fn has_known_member_without(of: &Contacts, service: impl Display) -> bool {
+    let is_known = |node| of.is_running(node) || of.release(node).is_some();
     let mut members = of.members().into_iter();
-    members.any(|node| of.is_running(node) && !has_service(of, node, &service))
+    members.any(|node| is_known(node) && !has_service(of, node, &service))
 }
 
 fn has_service(of: &Contacts, node: NodeId, service: impl Display) -> bool {

@@ -6,6 +6,7 @@ use std::time::SystemTime;
 use synod_core::replicated_log::Restored;
 use synod_core::replication::StoredNode;
 use synod_core::{Clock as _, LogStorage, StateMachine as _};
+use synod_node::backup::GAP_MIN;
 use synod_node::stream::{StreamConfig, StreamConfigBuilder};
 
 use super::checked::{Checked, PendingBuilders};
@@ -88,8 +89,8 @@ impl Opened {
         }
 
         let (book, mut volume) = read_directory(&runtime, &settings, &restored).await?;
-        let is_new_restore = is_new_restore(&restored, &volume);
-        if !is_new_restore {
+        let is_outdated = is_of_other_restore(&engine, &restored, &volume);
+        if !is_outdated {
             check_database(&engine, &restored, &settings)?;
         }
         if has_own_storage {
@@ -117,7 +118,7 @@ impl Opened {
 
         let path = settings.data.clone();
         let mut engine = runtime.unblock(move || keep_origin(engine, &path)).await?;
-        if is_new_restore && engine.applied() > restored.last() {
+        if is_outdated {
             engine.disregard_database();
         }
         for warning in checked.warnings {
@@ -250,11 +251,13 @@ async fn open_log(
     })
 }
 
-/// Returns whether the log is still the bare snapshot of a restore. The database may then be that of
-/// an earlier restore, whose indexes are in no order with these.
-fn is_new_restore(log: &Restored, volume: &Volume) -> bool {
+/// Returns whether the bare snapshot of a restore meets the database of another restore, whose
+/// indexes happen to be greater. A database of the same restore cannot be that far ahead.
+fn is_of_other_restore(engine: &Engine, log: &Restored, volume: &Volume) -> bool {
     let past = volume.announcement.as_ref().and_then(|it| it.past);
-    past.is_some_and(|it| it.is_restored) && log.snapshot.is_some() && log.last() == log.compacted.0
+    past.is_some_and(|it| it.is_restored)
+        && log.last() == log.compacted.0
+        && engine.applied().0 > log.last().0 + GAP_MIN / 100
 }
 
 /// Refuses a database that is ahead of the log, before the node records anything or contacts a peer.

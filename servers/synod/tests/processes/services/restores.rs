@@ -161,9 +161,19 @@ async fn records_and_locks_that_the_backup_lacks_do_not_begin_again() {
     assert_eq!(store.write("owner", 0, "bob".into()).await, Ok(true));
     assert_eq!(store.write("owner", lost, "ada".into()).await, Ok(false));
     assert_eq!(store.write("owner", 0, "eve".into()).await, Ok(false));
-    let token = take_briefly(&Locks::start(store).unwrap(), "job", 2 * SECOND).await;
+    synod::store::conform::check(&store).await.unwrap();
+
+    let last = async || server.node().status().await.unwrap().last.0;
+    let (before, asked) = (last().await, Instant::now());
+    let token = take_briefly(&Locks::start(store).unwrap(), "job", 3 * SECOND).await;
     assert!(token > lost_token, "{token} after {lost_token}");
-    assert!(began.elapsed() >= 2 * SECOND);
+    assert!(began.elapsed() >= 3 * SECOND);
+    // Ten entries a second count the time. A waiter that polled would add twenty.
+    let entries = u128::from(last().await - before);
+    assert!(
+        entries < asked.elapsed().as_millis() / 100 + 15,
+        "{entries}"
+    );
 }
 
 #[tokio::test]
@@ -276,4 +286,11 @@ async fn a_restore_replaces_the_database_of_an_earlier_one_with_greater_indexes(
             server.shutdown().await.unwrap();
         }
     }
+
+    // This database has acknowledged writes of the same cluster, so it must stay.
+    let site = Site::new(1);
+    let options = RestoreOptions::new("second").index_gap(1 << 41);
+    site.node(1).restore(&file, options).await.unwrap();
+    let start = with_all(site.node(1)).start_durable(disk.open()).await;
+    assert_says(start.map(drop), "the database has applied entry");
 }
