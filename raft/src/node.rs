@@ -128,7 +128,7 @@ impl Node {
             let reached = [self.linked().as_slice(), &[self.replica.id()]].concat();
             self.can_elect(&reached) && self.can_hold(&reached)
         };
-        let priority = self.config.priority;
+        let (priority, snapshot) = (self.config.priority, self.replica.pipeline.snapshot());
         Profile {
             priority: if priority > 0 && could_lead() {
                 priority
@@ -136,8 +136,9 @@ impl Node {
                 0
             },
             is_witness: self.config.witness,
-            serves_snapshots: self.config.serve_snapshots,
-            snapshot: self.replica.pipeline.snapshot().map(|meta| meta.id),
+            // An empty snapshot may stand for a database, which this node would first have to copy.
+            serves_snapshots: self.config.serve_snapshots && snapshot.is_none_or(|it| it.size > 0),
+            snapshot: snapshot.map(|meta| meta.id),
             staged: self.replica.staged,
         }
     }

@@ -178,6 +178,14 @@ impl Peer {
         });
     }
 
+    /// Returns the transfer of a snapshot to this peer, once it has a source.
+    pub(crate) fn snapshot_sender(&self) -> Option<&SnapshotSender> {
+        match &self.mode {
+            Mode::Snapshot(it) => (it.source != Source::Undecided).then_some(&it.sender),
+            _ => self.copy.as_ref(),
+        }
+    }
+
     /// Forgets the messages in flight, because the link has a new incarnation or is gone. The leader's log ends at
     /// `end`.
     pub(crate) fn relink(&mut self, linked: bool, end: LogIndex) {

@@ -4,9 +4,11 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 use synod_core::machine::Ticket;
-use synod_core::replicated_log::{Entry, LogEvent, PeerStatus, SnapshotMeta, StorageLimit};
+use synod_core::replicated_log::{
+    Entry, LogEvent, PeerStatus, SnapshotMeta, SnapshotTransfer, StorageLimit,
+};
 // `ReplicaNode` provides `reported_by`. `StandingNode` provides `distrust_storage`.
-use synod_core::replication::{ReplicaNode as _, StandingNode as _, limit_replica};
+use synod_core::replication::{ReplicaNode as _, StandingNode as _, limit_replica, receipt};
 use synod_core::{
     Change, Instant, LogIndex, NodeId, ReadLevel, Refusal, Rejected, ReplicatedLog,
     Role as StatusRole, SessionToken, Status,
@@ -146,6 +148,18 @@ impl ReplicatedLog for Raft {
         let receives = |peer: &Peer| peer.linked && peer.matched < compacted;
         relay::is_active(&self.node)
             || matches!(&self.role, Role::Leader(leader) if leader.peers.iter().any(receives))
+    }
+
+    fn snapshot_transfers(&self) -> Vec<SnapshotTransfer> {
+        let mut all = Vec::from_iter(receipt(&self.node.replica));
+        if let Role::Leader(leader) = &self.role {
+            let progress = |peer: &Peer| Some(peer.snapshot_sender()?.progress(peer.id));
+            all.extend(leader.peers.iter().filter_map(progress));
+        } else if relay::is_active(&self.node) {
+            let relays = self.node.relays.iter();
+            all.extend(relays.map(|(to, relay)| relay.sender.progress(*to)));
+        }
+        all
     }
 
     fn limit_storage(&mut self, limit: StorageLimit) {

@@ -4,9 +4,11 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 use synod_core::machine::Ticket;
-use synod_core::replicated_log::{Entry, LogEvent, PeerStatus, SnapshotMeta, StorageLimit};
+use synod_core::replicated_log::{
+    Entry, LogEvent, PeerStatus, SnapshotMeta, SnapshotTransfer, StorageLimit,
+};
 // `ReplicaNode` provides `reported_by`. `StandingNode` provides `distrust_storage`.
-use synod_core::replication::{ReplicaNode as _, StandingNode as _, limit_replica};
+use synod_core::replication::{ReplicaNode as _, StandingNode as _, limit_replica, receipt};
 use synod_core::{
     Change, Instant, LogIndex, NodeId, ReadLevel, Refusal, Rejected, ReplicatedLog, Role as Part,
     Status,
@@ -188,6 +190,15 @@ impl ReplicatedLog for Zab {
     fn successor(&self) -> Option<NodeId> {
         let replica = &self.node.replica;
         replica.reports.successor(replica.now, &self.status().peers)
+    }
+
+    fn snapshot_transfers(&self) -> Vec<SnapshotTransfer> {
+        let mut all = Vec::from_iter(receipt(&self.node.replica));
+        if let Role::Leading(leader) = &self.role {
+            let progress = |learner: &Learner| Some(learner.snapshot?.progress(learner.id));
+            all.extend(leader.learners.iter().filter_map(progress));
+        }
+        all
     }
 
     fn limit_storage(&mut self, limit: StorageLimit) {

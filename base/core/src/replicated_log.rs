@@ -14,6 +14,7 @@ mod position;
 mod record;
 mod status;
 mod storage_limit;
+mod transfers;
 
 pub use bounded_reads::BoundedReads;
 pub use contract::{
@@ -30,3 +31,6 @@ pub use record::{
 };
 pub use status::{FailStop, PeerStatus, Role, RoleChange, Status};
 pub use storage_limit::{Allowance, Retention, StorageLimit};
+#[doc(hidden)]
+pub use transfers::TransferWatch;
+pub use transfers::{SnapshotTransfer, TransferPhase};

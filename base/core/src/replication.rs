@@ -78,4 +78,6 @@ pub use restore::{
     RestoreError, STATE_MACHINE_RULE, STORAGE_ADVICE, STORAGE_RULE, check_voters,
     state_machine_ahead,
 };
-pub use snapshot_transfer::{SnapshotSender, StagedChunk, has_room_to_catch_up, stage_chunk};
+pub use snapshot_transfer::{
+    SnapshotSender, StagedChunk, has_room_to_catch_up, receipt, stage_chunk,
+};

@@ -52,6 +52,8 @@ pub use handle::{
     ProposeError, ProposeResponse, ReadError, ReadResponse, SnapshotError, Stopped, TransferError,
     WaitError,
 };
+#[doc(hidden)]
+pub use service::Database;
 pub use service::{Config, ConfigBuilder, ConfigError, Node, OpenError};
 #[doc(hidden)]
 pub use thread::spawn_thread;

@@ -11,7 +11,7 @@ use alloc::vec::Vec;
 use core::convert::identity;
 
 use synod_core::machine::LoadId;
-use synod_core::replicated_log::{Entries, LogLoad, LogLoaded, SnapshotId};
+use synod_core::replicated_log::{Entries, LogLoad, LogLoaded, SnapshotId, SnapshotTransfer};
 use synod_core::replication::{LinkWindow, LocalLog as _, Round, SnapshotSender};
 use synod_core::{LogIndex, NodeId};
 
@@ -128,6 +128,12 @@ impl Server {
         transfer.link.answered(now, Round(sender.acked));
         transfer.sender = sender;
         transfer.load_next(node);
+    }
+
+    /// Returns the progress of the snapshots that this node sends.
+    pub(crate) fn transfers(&self) -> impl Iterator<Item = SnapshotTransfer> {
+        let transfers = self.transfers.iter();
+        transfers.map(|(to, transfer)| transfer.sender.progress(*to))
     }
 
     /// Forgets the reads for a peer whose link has changed.

@@ -44,7 +44,7 @@ pub struct MultiPaxos {
     pub(crate) role: Role,
     pub(crate) quorum_reads: QuorumReads,
     election: Election,
-    server: Server,
+    pub(crate) server: Server,
     leases: Leases,
     removal: Removal,
     /// The epoch of the role. It differs from the node's epoch only while the node enters the next one.

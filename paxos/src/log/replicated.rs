@@ -6,10 +6,12 @@ use bytes::Bytes;
 use synod_core::machine::Ticket;
 use synod_core::replicated_log::{
     Entry, LogConfig, LogEvent, LogRecord, PeerStatus, Restored, SessionToken, SnapshotMeta,
-    StorageLimit,
+    SnapshotTransfer, StorageLimit,
 };
 // `ReplicaNode` provides `reported_by`. `StandingNode` provides `distrust_storage`.
-use synod_core::replication::{LocalLog as _, ReplicaNode as _, StandingNode as _, limit_replica};
+use synod_core::replication::{
+    LocalLog as _, ReplicaNode as _, StandingNode as _, limit_replica, receipt,
+};
 use synod_core::{
     Change, Instant, LogIndex, NodeId, ReadLevel, Refusal, Rejected, ReplicatedLog, Role as Part,
     Status,
@@ -157,6 +159,11 @@ impl ReplicatedLog for MultiPaxos {
     fn successor(&self) -> Option<NodeId> {
         let replica = &self.node.replica;
         replica.reports.successor(replica.now, &self.status().peers)
+    }
+
+    fn snapshot_transfers(&self) -> Vec<SnapshotTransfer> {
+        let received = receipt(&self.node.replica).into_iter();
+        received.chain(self.server.transfers()).collect()
     }
 
     fn limit_storage(&mut self, limit: StorageLimit) {

@@ -175,6 +175,13 @@ pub trait ReplicatedLog:
         let lacks = |peer: &PeerStatus| peer.linked && peer.matched < status.compacted;
         status.peers.iter().any(lacks)
     }
+
+    /// Returns the snapshots that this node sends or receives, for a
+    /// [`TransferWatch`](super::TransferWatch).
+    #[doc(hidden)]
+    fn snapshot_transfers(&self) -> Vec<super::SnapshotTransfer> {
+        Vec::new()
+    }
 }
 
 /// The settings of a protocol, from which a driver starts a node of that protocol.

@@ -11,6 +11,10 @@ pub struct StorageLimit {
     pub allowance: Allowance,
     /// The entries that the log keeps although a snapshot covers them.
     pub retention: Retention,
+    /// The log also keeps all entries after this one, if
+    /// [`retained_entries`](super::LogLimits::retained_entries) has its default and the retention
+    /// is not [`Retention::Nothing`].
+    pub needed_after: Option<LogIndex>,
 }
 
 /// The commands that a leader may still append, its own and forwarded ones. Changes of the members

@@ -56,6 +56,8 @@ pub struct Replica<C, M, D, N, L = LeaderLog> {
     pub limits: LogLimits,
     /// The commands that the storage has room for.
     pub allowance: Allowance,
+    /// The entry after which the driver needs the log.
+    needed_after: Option<LogIndex>,
     /// How long a forwarded request may remain unanswered, apart from syncs.
     request_timeout: Duration,
 
@@ -75,6 +77,8 @@ pub struct Replica<C, M, D, N, L = LeaderLog> {
     pub staged: Option<(SnapshotId, u64)>,
 
     // Volatile.
+    /// The size of the staged snapshot, once a chunk of it has arrived.
+    pub(super) staged_size: u64,
     /// The leader, if one is known.
     pub leader: Option<NodeId>,
     links: Vec<(NodeId, LinkId)>,

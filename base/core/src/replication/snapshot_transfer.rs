@@ -7,8 +7,10 @@
 
 use bytes::Bytes;
 
+use crate::machine::NodeId;
 use crate::replicated_log::{
     LogLimits, LogLoad, LogLoaded, LogRecord, SnapshotId, SnapshotMeta, SnapshotSource,
+    SnapshotTransfer,
 };
 use crate::replication::Replica;
 
@@ -70,6 +72,12 @@ impl SnapshotSender {
         }
         sender.acknowledged(sender.id, offset);
         sender
+    }
+
+    /// Returns the progress of this transfer to the node `to`.
+    #[must_use]
+    pub fn progress(&self, to: NodeId) -> SnapshotTransfer {
+        SnapshotTransfer::new(Some(to), self.id, self.offset(), self.size)
     }
 
     /// Returns the offset of the next chunk.
@@ -224,11 +232,22 @@ pub fn stage_chunk<C, M, D, N, L>(
         chunk,
     });
     replica.staged = Some((meta.id, end));
+    replica.staged_size = meta.size;
     if end < meta.size {
         StagedChunk::Partly(end)
     } else {
         StagedChunk::Completely
     }
+}
+
+/// Returns the progress of the snapshot that the node receives. Chunks from before its start do not
+/// count until another one follows, and nor do those that entries have overtaken.
+#[doc(hidden)]
+#[must_use]
+pub fn receipt<C, M, D, N, L>(replica: &Replica<C, M, D, N, L>) -> Option<SnapshotTransfer> {
+    let (id, bytes) = replica.staged?;
+    let is_wanted = replica.staged_size > 0 && id.index > replica.pipeline.commit();
+    is_wanted.then(|| SnapshotTransfer::new(None, id, bytes, replica.staged_size))
 }
 
 /// Returns whether a node that catches up may ask for more chunks or entries. A link is faster than

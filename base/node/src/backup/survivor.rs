@@ -100,6 +100,8 @@ impl Survivor {
     /// the result. Uncommitted entries count, because the lost nodes may have acknowledged them.
     ///
     /// `state_machine` must be as on the first start of a node, with the same wrappers and limits.
+    /// But if the survivor's database stands in for its snapshot, it must have that database, and
+    /// continues from there.
     ///
     /// # Errors
     ///
@@ -110,10 +112,14 @@ impl Survivor {
         mut state_machine: impl StateMachine + Send + 'static,
     ) -> Result<Backup, BackupError> {
         let SurvivorReport { snapshot, last, .. } = self.report;
-        if state_machine.applied() > LogIndex::START {
-            return Err(BackupError::StateMachineNotEmpty(state_machine.applied()));
+        let applied = state_machine.applied();
+        let stored = self.log.contents().snapshot.as_ref();
+        let has_marker = stored.is_some_and(|it| it.size == 0);
+        if applied > LogIndex::START && (!has_marker || applied > last) {
+            return Err(BackupError::StateMachineNotEmpty(applied));
         }
-        if snapshot > LogIndex::START {
+        let through = self.through.max(applied);
+        if snapshot > applied {
             let unreadable = |error| StateMachineError::new(format!("{error}"));
             let chunks = self
                 .log
@@ -122,7 +128,7 @@ impl Survivor {
             state_machine.restore(Chunks::new(chunks))?;
         }
         let last_copies = self.last_copies()?;
-        for run in self.log.entries(snapshot.next()..=self.through) {
+        for run in self.log.entries(snapshot.max(applied).next()..=through) {
             for (index, entry) in run?.iter() {
                 let last_copy = self.name(entry).and_then(|name| last_copies.get(&name));
                 if last_copy.is_none_or(|copy| *copy == index)
@@ -133,11 +139,11 @@ impl Survivor {
                 }
             }
         }
-        state_machine.end_batch(self.through)?;
+        state_machine.end_batch(through)?;
         let info = BackupInfo::new(
             BackupKind::Recovered,
             self.report.stored.node,
-            self.through,
+            through,
             last,
         );
         // The chunks of a durable state machine may need its files.

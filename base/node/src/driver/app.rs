@@ -98,8 +98,11 @@ pub(crate) trait App<M: Machine>: Send {
         false
     }
 
-    /// Inspects the answer to any load, before its origin gets it.
-    fn on_answer(&mut self, _origin: LoadOrigin, _answer: Option<&M::Loaded>) {}
+    /// Inspects the answer to any load, and returns whether its origin gets it. Otherwise the app
+    /// answers later.
+    fn on_answer(&mut self, _origin: LoadOrigin, _answer: Option<&M::Loaded>) -> bool {
+        true
+    }
 
     /// Inspects a message, before the machine gets it.
     fn on_message(&mut self, _envelope: &Envelope<M::Message>, _now: Instant) {}

@@ -186,9 +186,10 @@ where
                 continue;
             }
             let answer = answer?;
-            self.app.on_answer(origin, answer.as_ref());
+            let passes = self.app.on_answer(origin, answer.as_ref());
             let (machine, now) = (&mut self.machine, self.now);
             match origin {
+                _ if !passes => {}
                 LoadOrigin::Machine(id) => machine.loaded(now, id, answer),
                 LoadOrigin::App(key) => self.app.on_loaded(machine, now, key, answer)?,
             }

@@ -11,7 +11,7 @@ use std::sync::Mutex;
 
 use futures::Stream;
 use synod_core::machine::{Batch, Link};
-use synod_core::replicated_log::{RoleChange, SnapshotMeta};
+use synod_core::replicated_log::{RoleChange, SnapshotMeta, SnapshotTransfer};
 use synod_core::{LogIndex, NodeId};
 
 use crate::sync::lock;
@@ -60,6 +60,8 @@ pub enum NodeEvent {
     DiskDamaged(String),
     /// No file is damaged any more after [`DiskDamaged`](Self::DiskDamaged).
     DiskMended,
+    /// A snapshot to or from this node has begun, stalled or ended, or has moved for another 10 s.
+    SnapshotTransfer(SnapshotTransfer),
 }
 
 impl NodeEvent {
@@ -108,6 +110,7 @@ impl NodeEvent {
             | Self::NoLinks(text) => {
                 warn!(target: TARGET, "{text}")
             }
+            Self::SnapshotTransfer(transfer) => info!(target: TARGET, "{transfer}"),
             Self::DiskMended => info!(target: TARGET, "no file is damaged any more"),
             Self::DiskRecovered(text) => info!(target: TARGET, "{text}"),
             Self::Detail(detail) => debug!(target: TARGET, ?detail, "protocol"),

@@ -93,6 +93,10 @@ metrics! {
         link_losses,
         /// States that were frozen for a backup.
         backups,
+        /// The bytes of the snapshots that were taken on this node.
+        snapshot_written_bytes,
+        /// Snapshots that the node has sent or received to their end.
+        transfers,
     }
     levels {
         /// The bytes of the storage on its disk; 0 if the storage does not tell.

@@ -4,6 +4,7 @@ use core::fmt;
 use core::time::Duration;
 
 use synod_core::machine::ClusterKey;
+use synod_core::replicated_log::SnapshotTransfer;
 use synod_core::{Instant, NodeId, Status};
 
 use super::histogram::Histogram;
@@ -69,6 +70,8 @@ pub struct SnapshotReport {
     pub size_bytes: Option<u64>,
     /// The error of the last attempt to take a snapshot, if it failed.
     pub last_error: Option<String>,
+    /// The snapshots that the node sends or receives, unless they have stalled.
+    pub transfers: Vec<SnapshotTransfer>,
 }
 
 /// The work of a node on a snapshot.

@@ -121,6 +121,9 @@ impl Handle {
     /// node acknowledged before the call, so this node has caught up when its
     /// [`Status::applied`](synod_core::Status::applied) reaches it. Its own commit index grows only with its log.
     ///
+    /// **This does not wait for the state machine.** A read of its database right afterwards may be
+    /// stale. Wait for the index first, as `synod::Server::ready` does.
+    ///
     /// # Errors
     ///
     /// As for [`read`](Self::read).

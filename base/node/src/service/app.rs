@@ -52,8 +52,7 @@ where
         }
         // A durable state machine gets only the entries after its last one.
         log.applied(now, self.applied);
-        let snapshot = log.status().snapshot;
-        self.snapshots.begin_with(self.applied.since(snapshot));
+        self.count_stored(log, &log.status());
         self.monitor.started = now;
         self.monitor.duties.on_start(&log.status(), now);
         #[cfg(feature = "metrics")]
@@ -81,6 +80,9 @@ where
         if let Some(event) = self.monitor.disk.poll(now) {
             self.shared.events.emit(|| event);
         }
+        if now >= self.transfers_due {
+            self.review_transfers(log, now);
+        }
         if self.budget.is_due(now) {
             self.review_budget(log, now);
         }
@@ -90,6 +92,10 @@ where
                 LoadOrigin::Machine(load) => log.loaded(now, load, None),
                 LoadOrigin::App(key) => self.on_loaded(log, now, key, None)?,
             }
+        }
+        while let Some(load) = self.markers.take_obsolete(now, || log.status().snapshot) {
+            busy = true;
+            log.loaded(now, load, None);
         }
         if self.repair.is_gone() {
             self.refuse_without_storage();
@@ -182,6 +188,8 @@ where
         if let Some(ended) = self.snapshots.written() {
             self.on_snapshot_ended(&ended);
             if let Ended::Taken(meta) = ended {
+                // The log retains entries by the new size of the state.
+                self.review_budget(log, now);
                 log.compact(now, meta);
             }
         }
@@ -243,8 +251,15 @@ where
         self.repair.hold(origin, load)
     }
 
-    fn on_answer(&mut self, origin: LoadOrigin, answer: Option<&LogLoaded>) {
+    fn on_answer(&mut self, origin: LoadOrigin, answer: Option<&LogLoaded>) -> bool {
         self.monitor.duties.on_answer(origin, answer);
+        let LoadOrigin::Machine(load) = origin else {
+            return true;
+        };
+        if let Some(LogLoaded::Snapshot { .. }) = answer {
+            self.transfers_due = Instant::START;
+        }
+        !self.markers.holds(load, answer)
     }
 
     fn on_message(&mut self, envelope: &Envelope<L::Message>, now: Instant) {
@@ -274,6 +289,7 @@ where
         };
         let deadlines = self.shutdown.deadline().into_iter().chain(flush);
         let deadlines = deadlines.chain(self.budget.deadline());
+        let deadlines = deadlines.chain(self.transfer_deadline());
         let deadlines = deadlines.chain(self.repair.deadline(self.requests.now));
         let deadlines = deadlines.chain(self.monitor.disk.deadline());
         let deadlines = deadlines.chain(self.monitor.duties.deadline());
@@ -406,6 +422,7 @@ impl<L: ReplicatedLog> Service<'_, L> {
             outstanding_requests: self.shared.inbox.outstanding(),
             snapshot: SnapshotReport {
                 activity,
+                transfers: self.transfers.under_way().collect(),
                 ..monitor.snapshot.clone()
             },
             status,

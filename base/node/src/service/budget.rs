@@ -3,7 +3,6 @@
 //!
 //! [server]: https://docs.rs/synod/latest/synod/manual/internals/server/index.html
 
-use alloc::collections::VecDeque;
 use core::mem;
 use core::time::Duration;
 
@@ -13,6 +12,7 @@ use synod_core::{Instant, LogIndex};
 use synod_time::Backoff;
 
 use super::Config;
+use super::retention::Marks;
 
 /// The time after which the space is read again without a write.
 const INTERVAL: Duration = Duration::from_millis(100);
@@ -27,9 +27,6 @@ const RETRY: Duration = Duration::from_secs(10);
 /// The same while the disk has room. Some state machines never take a snapshot, so the pauses grow.
 const RETRIES: Backoff = Backoff::new(RETRY, Duration::from_secs(600));
 
-/// The bytes of committed entries between two marks.
-const MARK_BYTES: u64 = 1 << 20;
-
 /// The free bytes that a snapshot leaves for the records of the protocol.
 const FLOOR_BYTES: u64 = 128 << 10;
 
@@ -40,8 +37,8 @@ const LAST_BYTES: u64 = 1 << 20;
 /// The bytes of commands that such a node accepts on a full disk for each write.
 const TRICKLE_BYTES: usize = 16 << 10;
 
-/// Returns the bytes of entries after which a snapshot is due by default. A multiple of the state
-/// keeps the cost of snapshots a fraction of the cost of the log.
+/// Returns the least bytes of entries after which a snapshot is due by default. A multiple of the
+/// state keeps the cost of snapshots a fraction of the cost of the log.
 pub(super) fn default_interval(snapshot_bytes: u64) -> u64 {
     snapshot_bytes.saturating_mul(4).clamp(32 << 20, 256 << 20)
 }
@@ -83,10 +80,11 @@ pub(super) struct Budget {
     failed: Option<Instant>,
     /// The number of consecutive snapshots that have failed.
     failures: u32,
-    /// The last entry of each recent `MARK_BYTES`, and the bytes since the last mark.
-    marks: VecDeque<LogIndex>,
-    unmarked: u64,
-    retention: Retention,
+    /// The size of the state, by its last snapshot or its database.
+    pub(super) state_bytes: u64,
+    /// Whether the next regular snapshot is a marker.
+    pub(super) has_markers: bool,
+    pub(super) marks: Marks,
     /// The earliest time of the next review.
     next: Instant,
     /// Whether a write is under way. The space does not include it, so no review takes place.
@@ -107,16 +105,7 @@ impl Budget {
     /// Counts committed entries of `bytes` that end at `last`.
     pub(super) fn count(&mut self, last: LogIndex, bytes: u64) {
         self.uncovered += bytes;
-        self.unmarked += bytes;
-        while self.unmarked >= MARK_BYTES {
-            self.unmarked -= MARK_BYTES;
-            self.marks.push_back(last);
-            let retained = default_interval(self.space.snapshot_bytes) / 2;
-            while self.marks.len() as u64 > retained / MARK_BYTES {
-                let oldest = self.marks.pop_front();
-                self.retention = oldest.map_or(self.retention, Retention::After);
-            }
-        }
+        self.marks.count(last, bytes, self.state_bytes);
     }
 
     /// Makes a review due, because a write has changed the space.
@@ -150,11 +139,12 @@ impl Budget {
         self.next = now + INTERVAL;
         self.space = space;
         let mut limit = StorageLimit::default();
+        if space.used_bytes > 0 {
+            limit.retention = self.marks.retention(self.state_bytes);
+            limit.needed_after = self.marks.needed_after(self.state_bytes);
+        }
         let Some(room) = space.room_bytes() else {
             self.pressure = Pressure::Low;
-            if space.used_bytes > 0 {
-                limit.retention = self.retention;
-            }
             return limit;
         };
         let eighth = (space.used_bytes.saturating_add(room) / 8).min(256 << 20);
@@ -162,8 +152,14 @@ impl Budget {
         // Asking the log allocates, and a few entries do not matter in plenty of room.
         let is_ample = room / 2 > space.used_bytes + (1 << 30);
         let uncommitted = if is_ample { 0 } else { uncommitted() };
+        let last = if self.has_markers {
+            // A peer may ask for a whole snapshot, and a marker frees the present one before that.
+            self.state_bytes.saturating_sub(space.snapshot_bytes)
+        } else {
+            space.snapshot_bytes
+        };
         // The state is taken to grow by no more than the bytes of its commands.
-        let state = space.snapshot_bytes + self.uncovered + uncommitted;
+        let state = last.saturating_add(self.uncovered + uncommitted);
         let needed = state.saturating_sub(staged.unwrap_or(0));
         let needed = if self.is_automatic { needed } else { 0 };
         let slack = room.saturating_sub(needed).saturating_sub(margin);
@@ -181,9 +177,9 @@ impl Budget {
         };
         // The commands of two allowances may be unwritten at the same time.
         let bytes = usize::try_from(slack.div_ceil(4)).unwrap_or(usize::MAX);
-        let retained = self.marks.len() as u64 * MARK_BYTES;
+        let retained = self.marks.bytes();
         (limit.allowance, limit.retention) = match self.pressure {
-            Pressure::Low if slack > retained => (Allowance::Bytes(bytes), self.retention),
+            Pressure::Low if slack > retained => (Allowance::Bytes(bytes), limit.retention),
             Pressure::Low | Pressure::Short => (Allowance::Bytes(bytes), Retention::Nothing),
             Pressure::Stalled(_) => (Allowance::Bytes(0), Retention::Nothing),
             Pressure::Full if self.accepts_on_full_disk && room > LAST_BYTES => {
@@ -268,7 +264,8 @@ impl Budget {
         Some(failed + RETRIES.ceiling(if lacks_room { 0 } else { self.failures - 1 }))
     }
 
-    const fn is_stalled(&self) -> bool {
+    /// Returns whether commands wait for room, or are refused.
+    pub(super) const fn is_stalled(&self) -> bool {
         matches!(self.pressure, Pressure::Stalled(_) | Pressure::Full)
     }
 }

@@ -23,8 +23,8 @@ pub struct Config {
     pub(crate) max_queued_bytes: usize,
     pub(crate) max_response_bytes: usize,
     pub(crate) max_events: usize,
-    pub(crate) snapshot_every_entries: Option<u64>,
-    pub(crate) snapshot_every_bytes: Option<ByteInterval>,
+    pub(crate) snapshot_every_entries: Option<Interval>,
+    pub(crate) snapshot_every_bytes: Option<Interval>,
     pub(crate) disk_margin_bytes: Option<u64>,
     pub(crate) accepts_on_full_disk: bool,
     pub(crate) snapshot_chunk_bytes: usize,
@@ -34,10 +34,13 @@ pub struct Config {
     pub(crate) apply_on: ApplyOn,
 }
 
-/// The bytes of entries between two snapshots.
+/// The entries after which a snapshot of a small state is due by default.
+pub(super) const DEFAULT_ENTRIES: u64 = 1 << 20;
+
+/// The entries or bytes between two snapshots.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(crate) enum ByteInterval {
-    /// A multiple of the size of the state.
+pub(crate) enum Interval {
+    /// The default, which grows with the state.
     ByState,
     Fixed(u64),
 }
@@ -50,8 +53,8 @@ impl Default for Config {
             max_queued_bytes: 64 << 20,
             max_response_bytes: 64 << 20,
             max_events: 1024,
-            snapshot_every_entries: Some(1 << 20),
-            snapshot_every_bytes: Some(ByteInterval::ByState),
+            snapshot_every_entries: Some(Interval::ByState),
+            snapshot_every_bytes: Some(Interval::ByState),
             disk_margin_bytes: None,
             accepts_on_full_disk: false,
             snapshot_chunk_bytes: 256 << 10,
@@ -120,20 +123,22 @@ impl ConfigBuilder {
         self
     }
 
-    /// Takes a snapshot when this many entries have been committed since the last one. While the
-    /// last one is being sent to a peer, the next one waits for three times as many. Default
-    /// 1,048,576.
+    /// Takes a snapshot when this many entries have been committed since the last one. Default:
+    /// 1,048,576, and only once they have 1.25 times the size of the last snapshot.
     pub const fn snapshot_every_entries(mut self, entries: u64) -> Self {
-        self.0.snapshot_every_entries = Some(entries);
+        self.0.snapshot_every_entries = Some(Interval::Fixed(entries));
         self
     }
 
-    /// Takes a snapshot when this many bytes of entries have been committed since the last one, or
-    /// three times as many while the last one is being sent. Default: four times the size of the
-    /// last snapshot, at least 32 MiB and at most 256 MiB. A node whose disk runs short takes
-    /// snapshots earlier.
+    /// Takes a snapshot when this many bytes of entries have been committed since the last one.
+    /// Default: four times the size of the last snapshot, from 32 MiB to 256 MiB, and at least 1.25
+    /// times that size.
+    ///
+    /// A node whose disk runs short takes snapshots earlier. A node that sends its snapshot to a
+    /// peer takes the next one later: after three times as many entries or bytes, and not while
+    /// the peer is catching up.
     pub const fn snapshot_every_bytes(mut self, bytes: u64) -> Self {
-        self.0.snapshot_every_bytes = Some(ByteInterval::Fixed(bytes));
+        self.0.snapshot_every_bytes = Some(Interval::Fixed(bytes));
         self
     }
 
@@ -207,11 +212,11 @@ impl ConfigBuilder {
             ("max_events", config.max_events as u64),
             (
                 "snapshot_every_entries",
-                config.snapshot_every_entries.unwrap_or(1),
+                u64::from(config.snapshot_every_entries != Some(Interval::Fixed(0))),
             ),
             (
                 "snapshot_every_bytes",
-                u64::from(config.snapshot_every_bytes != Some(ByteInterval::Fixed(0))),
+                u64::from(config.snapshot_every_bytes != Some(Interval::Fixed(0))),
             ),
             ("snapshot_chunk_bytes", config.snapshot_chunk_bytes as u64),
             ("fetch_bytes", config.fetch_bytes as u64),

@@ -5,6 +5,7 @@
 use core::time::Duration;
 
 use metrics::{Counter, Gauge, Label, Unit};
+use synod_core::replicated_log::SnapshotTransfer;
 use synod_core::{Instant, NodeId, Role};
 
 use super::monitor::Latency;
@@ -37,6 +38,9 @@ const GAUGES: &[GaugeSource] = &[
     ("write_age_seconds", "The age of the write under way.", |r| r.write_age.unwrap_or_default().as_secs_f64()),
     ("snapshot_bytes", "The size of the last snapshot.", |r| r.snapshot.size_bytes.unwrap_or(0) as f64),
     ("snapshot_active", "Whether a snapshot is under way.", |r| (r.snapshot.activity != SnapshotActivity::Idle).into()),
+    ("transfers_active", "Snapshots that the node sends or receives.", |r| r.snapshot.transfers.len() as f64),
+    ("transfer_left_bytes", "The rest of these snapshots.", |r| of_transfers(r, |it| it.size_bytes - it.bytes)),
+    ("transfer_bytes_per_second", "The rate of these snapshots.", |r| of_transfers(r, |it| it.bytes_per_second)),
     ("disk_used_bytes", "The files of the storage.", |r| r.metrics.disk_used_bytes as f64),
     ("disk_free_bytes", "The room that the storage has left.", |r| r.metrics.disk_free_bytes as f64),
     ("disk_full", "Whether the node has no room for commands.", |r| r.metrics.disk_full as f64),
@@ -125,4 +129,8 @@ impl Exporter {
 fn max_lag(report: &NodeReport) -> f64 {
     let slowest = report.status.peers.iter().map(|peer| peer.matched).min();
     slowest.map_or(0, |matched| report.status.last.since(matched)) as f64
+}
+
+fn of_transfers(report: &NodeReport, value: fn(&SnapshotTransfer) -> u64) -> f64 {
+    report.snapshot.transfers.iter().map(value).sum::<u64>() as f64
 }

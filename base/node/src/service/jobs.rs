@@ -5,16 +5,14 @@ use core::mem;
 use core::task::Context;
 
 use synod_core::machine::Ticket;
-use synod_core::replicated_log::{Committed, Retention, SnapshotMeta};
+use synod_core::replicated_log::{Committed, SnapshotMeta};
 use synod_core::{Instant, LogIndex, ReplicatedLog};
 
-use super::budget::Pressure;
 use super::shutdown::Shutdown;
-use super::snapshots::Ended;
 use super::state::Service;
 use crate::NodeError;
 use crate::apply::{Done, Job};
-use crate::handle::{NodeEvent, ProposeError, ReadError, SnapshotError};
+use crate::handle::{NodeEvent, ProposeError, ReadError};
 
 impl<L: ReplicatedLog> Service<'_, L> {
     /// Delivers committed entries to the state machine and to the streams of committed entries.
@@ -24,7 +22,8 @@ impl<L: ReplicatedLog> Service<'_, L> {
         self.metrics.commit_batches += 1;
         let bytes = committed.entries.weight() as u64;
         let last = committed.last();
-        self.snapshots.count(count, bytes);
+        self.schedule.count(count, bytes);
+        self.transfers.count(bytes);
         self.budget.count(last, bytes);
         self.monitor.on_delivered(last, now);
         self.delivered = self.delivered.max(last);
@@ -61,84 +60,8 @@ impl<L: ReplicatedLog> Service<'_, L> {
         applier.push(Job::Restore(meta, chunks), now);
     }
 
-    /// Starts a snapshot if one is due, and continues the one under way. Returns whether there was
-    /// progress.
-    pub(super) fn poll_snapshots(&mut self, cx: &Context<'_>, log: &L, now: Instant) -> bool {
-        let mut busy = false;
-        let sending = || log.is_sending_snapshot();
-        // A storage keeps only a snapshot that is newer than its last one.
-        let can_mend = || {
-            self.applied > log.status().snapshot
-                && !self.snapshots.is_held()
-                && !self.budget.has_failed()
-        };
-        let is_early = self.snapshots.may_begin(self.applied)
-            && (self.budget.needs_snapshot(sending) || self.repair.begins_snapshot(now, can_mend));
-        if is_early {
-            self.snapshots.begin();
-        }
-        if is_early || self.snapshots.is_due(self.applied, sending) {
-            self.budget.on_freeze();
-            self.push_job(Job::Freeze, now);
-            busy = true;
-        } else if let Some(obstacle) = self.snapshots.obstacle(self.applied) {
-            self.on_snapshot_ended(&Ended::Failed(obstacle));
-        }
-        let had_record = self.snapshots.has_record();
-        if let Some(ended) = self.snapshots.poll(cx) {
-            self.on_snapshot_ended(&ended);
-        }
-        busy || self.snapshots.has_record() != had_record
-    }
-
-    /// Reads the space on the disk, limits the log to it, and reports when the disk becomes full or
-    /// has room again.
-    pub(super) fn review_budget(&mut self, log: &mut L, now: Instant) {
-        let space = (self.space)().unwrap_or_default();
-        let was_full = self.budget.pressure == Pressure::Full;
-        let staged = self.snapshots.progress();
-        let uncommitted = || log.status().uncommitted_bytes as u64;
-        let mut limit = self.budget.review(now, space, staged, uncommitted);
-        let was_gone = self.repair.is_gone();
-        self.review_damage();
-        if self.repair.is_gone()
-            && !was_gone
-            && let Some(to) = log.successor()
-        {
-            // If this fails, the log replaces its leader as for a disk that hangs.
-            _ = log.transfer(now, to);
-        }
-        if self.repair.is_under_way() {
-            limit.retention = Retention::Nothing;
-        }
-        log.limit_storage(limit);
-        let is_full = self.budget.pressure == Pressure::Full;
-        let used = space.used_bytes;
-        let free = space.room_bytes().unwrap_or(0);
-        self.metrics.disk_used_bytes = used;
-        self.metrics.disk_free_bytes = free;
-        self.metrics.disk_full = u64::from(is_full);
-        if is_full && !was_full {
-            let why = format!(
-                "the disk is full: the node uses {used} bytes and has {free} left, too few for its \
-                 next snapshot and its margin; it refuses commands while it leads"
-            );
-            self.shared.events.emit(|| NodeEvent::DiskFull(why));
-        } else if was_full && !is_full {
-            self.shared.events.emit(|| NodeEvent::DiskHasRoom);
-        }
-    }
-
-    /// Reads the damage of the storage, and reports a change.
-    pub(super) fn review_damage(&mut self) {
-        if let Some(event) = self.repair.observe((self.damage)()) {
-            self.shared.events.emit(|| event);
-        }
-        self.metrics.disk_damaged = self.repair.damage.is_some().into();
-    }
-
     /// Queues a job for the state machine.
-    fn push_job(&mut self, job: Job, now: Instant) {
+    pub(super) fn push_job(&mut self, job: Job, now: Instant) {
         if let Some(applier) = self.state_machine.running() {
             applier.push(job, now);
         }
@@ -223,34 +146,5 @@ impl<L: ReplicatedLog> Service<'_, L> {
             Done::Finished => self.shutdown = Shutdown::Finished,
         }
         Ok(())
-    }
-
-    /// Reports the end of a snapshot to subscribers and to all requests for it.
-    pub(super) fn on_snapshot_ended(&mut self, ended: &Ended) {
-        self.budget.on_snapshot_ended();
-        self.monitor.snapshot.last_error = None;
-        let result = match ended {
-            Ended::Taken(meta) => {
-                self.metrics.snapshots += 1;
-                self.snapshots.size = meta.size;
-                self.monitor.snapshot.size_bytes = Some(meta.size);
-                let event = NodeEvent::SnapshotTaken(meta.clone());
-                self.shared.events.emit(|| event);
-                Ok(meta.clone())
-            }
-            Ended::Failed(error) => {
-                if !matches!(error, SnapshotError::Superseded | SnapshotError::Nothing) {
-                    self.budget.on_snapshot_failed(self.requests.now);
-                    self.metrics.snapshot_failures += 1;
-                    self.monitor.snapshot.last_error = Some(error.to_string());
-                }
-                let event = NodeEvent::SnapshotFailed(error.to_string());
-                self.shared.events.emit(|| event);
-                Err(error.clone())
-            }
-        };
-        for promise in self.snapshots.take_promises() {
-            promise.resolve(result.clone(), &mut self.wakers);
-        }
     }
 }

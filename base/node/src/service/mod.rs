@@ -4,24 +4,29 @@
 //! |---|---|
 //! | `app` | the service as the event loop sees it |
 //! | `jobs` | jobs for the state machine, and their results |
+//! | `compaction` | the decisions on snapshots, and on what the log keeps |
 //! | `state` | the service's data, its creation and its end |
-//! | `budget`, `requests`, `fetches`, `snapshots`, `repair`, `restores`, `shutdown` | parts with their own state, which do not know the service |
+//! | `budget`, `retention`, `requests`, `fetches`, `schedule`, `snapshots`, `markers`, `repair`, `restores`, `shutdown` | parts with their own state, which do not know the service |
 //! | `duties` | warnings about a transport or a storage that breaks its contract |
 //! | `monitor`, `export` | measurements for reports, and their export to the `metrics` crate |
 
 mod app;
 mod budget;
+mod compaction;
 mod config;
 mod duties;
 #[cfg(feature = "metrics")]
 mod export;
 mod fetches;
 mod jobs;
+mod markers;
 mod monitor;
 mod pending;
 mod repair;
 mod requests;
 mod restores;
+mod retention;
+mod schedule;
 mod shutdown;
 mod slow_disk;
 mod snapshots;
@@ -41,6 +46,7 @@ use crate::handle::{EventBroadcast, Handle, SessionSupport, Shared, SharedMetric
 use crate::mailbox::{Inbox, InboxLimits};
 use crate::{Environment, NodeError};
 pub use config::{Config, ConfigBuilder, ConfigError};
+pub use markers::Database;
 use state::{Service, StateMachinePhase};
 
 /// A node of a replicated service: a replicated log and a state machine in their environment.
@@ -152,7 +158,14 @@ where
         mut self,
         condition: impl Fn() -> bool + Send + Sync + 'static,
     ) -> Self {
-        self.service.snapshots.is_held = Some(Box::new(condition));
+        self.service.schedule.is_held = Some(Box::new(condition));
+        self
+    }
+
+    /// Lets the database of the state machine stand in for the regular snapshots, for `synod`.
+    #[doc(hidden)]
+    pub fn with_database(mut self, database: Option<Box<dyn Database>>) -> Self {
+        self.service.markers.database = database;
         self
     }
 

@@ -1,4 +1,4 @@
-//! Snapshots of the state machine: the policy, and the writes of the one under way.
+//! The writes of the snapshot under way, and the requests that wait for it.
 
 use core::mem;
 use core::task::{Context, Poll};
@@ -10,8 +10,7 @@ use synod_core::replicated_log::{LogDisposition, LogRecord, SnapshotMeta, Snapsh
 use synod_core::{Chunks, LogIndex, StateMachineError};
 
 use super::Config;
-use super::budget::{Budget, default_interval};
-use super::config::ByteInterval;
+use super::budget::Budget;
 use crate::apply::SnapshotChunks;
 use crate::handle::SnapshotError;
 use crate::mailbox::Promise;
@@ -34,6 +33,8 @@ struct Storing {
     next: Vec<LogRecord>,
     /// The bytes that earlier writes have taken.
     staged: u64,
+    /// Whether `next` has, or had, the last chunk.
+    has_all_chunks: bool,
     /// Whether `next` has, or had, the last record.
     complete: bool,
 }
@@ -41,14 +42,9 @@ struct Storing {
 /// The promise of a request for a snapshot.
 pub(super) type SnapshotPromise = Promise<Result<SnapshotMeta, SnapshotError>>;
 
-/// The policy for snapshots, and the one under way.
+/// The snapshot under way.
 #[derive(Default)]
 pub(super) struct Snapshots {
-    every_entries: Option<u64>,
-    every_bytes: Option<ByteInterval>,
-    /// Returns whether the policy must wait: the state may still prove wrong, or another node goes
-    /// first.
-    pub(super) is_held: Option<Box<dyn Fn() -> bool + Send + Sync>>,
     /// The size of the current snapshot, in bytes.
     pub(super) size: u64,
     snapshot_chunk_bytes: usize,
@@ -56,21 +52,12 @@ pub(super) struct Snapshots {
     sync: Duration,
     name: String,
     phase: Phase,
+    /// Whether the snapshot under way is a marker, which fulfils no request.
+    is_marker: bool,
     /// A record that discards the chunks of a snapshot for which the disk had no room.
     discard: Option<LogRecord>,
     promises: Vec<SnapshotPromise>,
-    /// Entries and bytes committed since the start of the last snapshot.
-    entries: u64,
-    bytes: u64,
-    /// The entries and bytes at which a postponed snapshot is considered again.
-    retry_at: (u64, u64),
-    /// The entries and bytes at which the application began to hold back the next snapshot.
-    held_at: Option<(u64, u64)>,
 }
-
-/// While the leader sends the last snapshot to a peer, the next one is taken after this many times
-/// the entries or bytes of the policy.
-const POSTPONED_FACTOR: u64 = 3;
 
 /// The bytes of chunks in a write, for each millisecond of a sync. A disk needs about that time for
 /// them, so a slow sync does not limit the snapshot, and commits on a fast disk hardly wait.
@@ -88,68 +75,15 @@ pub(super) enum Ended {
 impl Snapshots {
     pub(super) fn new(config: &Config) -> Self {
         Self {
-            every_entries: config.snapshot_every_entries,
-            every_bytes: config.snapshot_every_bytes,
             snapshot_chunk_bytes: config.snapshot_chunk_bytes,
             name: format!("{}-snapshot", config.name),
             ..Self::default()
         }
     }
 
-    /// Sets the number of entries that the storage holds after its snapshot at the start.
-    pub(super) const fn begin_with(&mut self, entries: u64) {
-        self.entries = entries;
-    }
-
-    /// Counts committed entries and their bytes.
-    pub(super) const fn count(&mut self, entries: u64, bytes: u64) {
-        self.entries += entries;
-        self.bytes += bytes;
-    }
-
-    /// Takes a snapshot as soon as possible, whatever the policy says.
+    /// Takes a snapshot as soon as possible, whatever the schedule says.
     pub(super) fn request(&mut self, promise: SnapshotPromise) {
         self.promises.push(promise);
-    }
-
-    /// Returns whether the state machine, which has applied `applied`, shall freeze its state now.
-    /// If so, the caller must call [`frozen`](Self::frozen) with the result.
-    ///
-    /// `sending` tells whether the last snapshot is being sent to a peer. A new snapshot would
-    /// restart that transfer, and the transfer would never end if the log grows faster than a
-    /// snapshot is sent.
-    pub(super) fn is_due(&mut self, applied: LogIndex, sending: impl FnOnce() -> bool) -> bool {
-        if !self.may_begin(applied) {
-            return false;
-        }
-        if self.promises.is_empty() {
-            let is_late = self.reaches(POSTPONED_FACTOR);
-            let is_postponed = self.entries < self.retry_at.0 && self.bytes < self.retry_at.1;
-            if !self.reaches(1) || (is_postponed && !is_late) {
-                return false;
-            }
-            if self.is_held() {
-                self.held_at.get_or_insert((self.entries, self.bytes));
-                return false;
-            }
-            if !is_late && sending() {
-                let later = |now: u64, every: Option<u64>| {
-                    every.map_or(u64::MAX, |n| now.saturating_add(n.div_ceil(8)))
-                };
-                self.retry_at = (
-                    later(self.entries, self.every_entries),
-                    later(self.bytes, self.every_bytes()),
-                );
-                return false;
-            }
-        }
-        self.begin();
-        true
-    }
-
-    /// Returns whether the application holds back the snapshots that it has not requested.
-    pub(super) fn is_held(&self) -> bool {
-        self.is_held.as_ref().is_some_and(|it| it())
     }
 
     /// Returns whether no snapshot is under way, and the state machine has something to freeze.
@@ -157,31 +91,15 @@ impl Snapshots {
         matches!(self.phase, Phase::Idle) && applied > LogIndex::START
     }
 
-    /// Begins a snapshot, whatever the policy says. The caller must call [`frozen`](Self::frozen).
-    pub(super) fn begin(&mut self) {
+    /// Returns whether a request waits for a snapshot.
+    pub(super) const fn is_requested(&self) -> bool {
+        !self.promises.is_empty()
+    }
+
+    /// Begins a snapshot. The caller must call [`frozen`](Self::frozen).
+    pub(super) fn begin(&mut self, is_marker: bool) {
         self.phase = Phase::Freezing;
-        // The next interval counts from the time at which this snapshot was due. Otherwise nodes
-        // that wait for each other would drift, and meet again.
-        let (entries, bytes) = self.held_at.take().unwrap_or((self.entries, self.bytes));
-        let half = |every: Option<u64>| every.unwrap_or(0) / 2;
-        self.entries = (self.entries - entries).min(half(self.every_entries));
-        self.bytes = (self.bytes - bytes).min(half(self.every_bytes()));
-        self.retry_at = (0, 0);
-    }
-
-    /// Returns whether `times` the entries or bytes of the policy have been committed.
-    fn reaches(&self, times: u64) -> bool {
-        let reached = |count: u64, every: Option<u64>| {
-            every.is_some_and(|n| count >= n.saturating_mul(times))
-        };
-        reached(self.entries, self.every_entries) || reached(self.bytes, self.every_bytes())
-    }
-
-    fn every_bytes(&self) -> Option<u64> {
-        self.every_bytes.map(|interval| match interval {
-            ByteInterval::ByState => default_interval(self.size),
-            ByteInterval::Fixed(bytes) => bytes,
-        })
+        self.is_marker = is_marker;
     }
 
     /// Returns the error for requests that cannot have a snapshot now.
@@ -212,15 +130,22 @@ impl Snapshots {
         }
     }
 
-    /// Takes the chunks that are ready, as far as the next write has room.
-    pub(super) fn poll(&mut self, cx: &Context<'_>) -> Option<Ended> {
+    /// Takes the chunks that are ready, as far as the next write has room. Unless a request waits,
+    /// the snapshot does not replace the last one while a peer `needs_last`.
+    pub(super) fn poll(&mut self, cx: &Context<'_>, needs_last: bool) -> Option<Ended> {
         let Phase::Storing(storing) = &mut self.phase else {
             return None;
         };
         let limit = MAX_WRITE_BYTES.min(self.sync.as_millis() * BYTES_PER_SYNC_MILLI);
-        let error = storing.poll(cx, limit)?;
-        self.phase = Phase::Idle;
-        Some(Ended::Failed(error.into()))
+        if let Some(error) = storing.poll(cx, limit) {
+            self.phase = Phase::Idle;
+            return Some(Ended::Failed(error.into()));
+        }
+        let may_replace = !needs_last || !self.promises.is_empty();
+        if storing.has_all_chunks && !storing.complete && may_replace {
+            storing.activate();
+        }
+        None
     }
 
     /// Gives up the snapshot under way if the disk has no room for its next chunks. The failed write
@@ -312,6 +237,19 @@ impl Snapshots {
         Some(Ended::Taken(meta))
     }
 
+    /// Returns whether the snapshot under way has all its chunks, and waits for a peer.
+    pub(super) const fn is_kept_back(&self) -> bool {
+        matches!(&self.phase, Phase::Storing(it) if it.has_all_chunks && !it.complete)
+    }
+
+    /// Takes the promises that the end of the last snapshot answers.
+    pub(super) fn take_answered(&mut self) -> Vec<SnapshotPromise> {
+        if mem::take(&mut self.is_marker) {
+            return Vec::new();
+        }
+        self.take_promises()
+    }
+
     /// Takes the promises of all requests for a snapshot.
     pub(super) fn take_promises(&mut self) -> Vec<SnapshotPromise> {
         mem::take(&mut self.promises)
@@ -326,13 +264,14 @@ impl Storing {
             chunks,
             next: Vec::new(),
             staged: 0,
+            has_all_chunks: false,
             complete: false,
         }
     }
 
     /// Gathers chunks until they exceed `limit` bytes.
     fn poll(&mut self, cx: &Context<'_>, limit: u128) -> Option<StateMachineError> {
-        while !self.complete && u128::from(self.meta.size - self.staged) <= limit {
+        while !self.has_all_chunks && u128::from(self.meta.size - self.staged) <= limit {
             match self.chunks.poll(cx) {
                 Poll::Pending => break,
                 Poll::Ready(Err(error)) => return Some(error),
@@ -352,6 +291,10 @@ impl Storing {
             // An empty snapshot is staged as one empty chunk.
             self.next.push(self.record(0, Bytes::new()));
         }
+        self.has_all_chunks = true;
+    }
+
+    fn activate(&mut self) {
         self.next.push(LogRecord::Activate {
             meta: self.meta.clone(),
             log: LogDisposition::Keep,
@@ -376,60 +319,7 @@ mod tests {
     use super::*;
 
     fn snapshots() -> Snapshots {
-        let config = Config::builder()
-            .snapshot_every_entries(80)
-            .snapshot_every_bytes(1 << 20);
-        Snapshots::new(&config.build().expect("these settings are valid"))
-    }
-
-    #[test]
-    fn a_snapshot_is_postponed_while_the_last_one_is_sent() {
-        let mut snapshots = snapshots();
-        snapshots.count(79, 0);
-        assert!(!snapshots.is_due(LogIndex(79), || unreachable!("not due")));
-        snapshots.count(1, 0);
-        let mut asked = 0;
-        for entries in 80..240 {
-            let due = snapshots.is_due(LogIndex(entries), || {
-                asked += 1;
-                true
-            });
-            assert!(!due, "postponed");
-            snapshots.count(1, 1);
-        }
-        assert_eq!(asked, 16, "not checked at each turn");
-        assert!(
-            snapshots.is_due(LogIndex(240), || unreachable!("no longer checked")),
-            "the log does not grow forever"
-        );
-    }
-
-    #[test]
-    fn a_postponed_snapshot_is_taken_when_the_last_one_is_sent() {
-        let mut snapshots = snapshots();
-        snapshots.count(80, 0);
-        assert!(!snapshots.is_due(LogIndex(80), || true));
-        snapshots.count(10, 0);
-        assert!(snapshots.is_due(LogIndex(90), || false));
-    }
-
-    #[test]
-    fn the_time_in_which_a_snapshot_is_held_counts_towards_the_next_one() {
-        for (held_for, next_after) in [(0, 80), (30, 50), (500, 40)] {
-            let mut snapshots = snapshots();
-            snapshots.is_held = Some(Box::new(|| true));
-            snapshots.count(80, 0);
-            assert!(!snapshots.is_due(LogIndex(1), || false));
-            snapshots.count(held_for, 0);
-            snapshots.is_held = None;
-            assert!(snapshots.is_due(LogIndex(1), || false));
-
-            snapshots.phase = Phase::Idle;
-            snapshots.count(next_after - 1, 0);
-            assert!(!snapshots.is_due(LogIndex(1), || false));
-            snapshots.count(1, 0);
-            assert!(snapshots.is_due(LogIndex(1), || false));
-        }
+        Snapshots::new(&Config::default())
     }
 
     #[test]
@@ -457,7 +347,7 @@ mod tests {
             let end = std::time::Instant::now() + Duration::from_secs(30);
             while matches!(&snapshots.phase, Phase::Storing(it) if it.next.len() < expected) {
                 assert!(std::time::Instant::now() < end, "too few chunks");
-                snapshots.poll(&Context::from_waker(core::task::Waker::noop()));
+                snapshots.poll(&Context::from_waker(core::task::Waker::noop()), false);
                 std::thread::yield_now();
             }
             assert_eq!(snapshots.progress(), Some(0), "no chunk is written yet");
@@ -466,14 +356,5 @@ mod tests {
             assert_eq!(records.len(), expected);
             assert_eq!(snapshots.progress(), Some((expected * CHUNK) as u64));
         }
-    }
-
-    #[test]
-    fn bytes_count_like_entries() {
-        let mut snapshots = snapshots();
-        snapshots.count(1, 1 << 20);
-        assert!(!snapshots.is_due(LogIndex(1), || true));
-        snapshots.count(1, 1 << 17);
-        assert!(snapshots.is_due(LogIndex(2), || false));
     }
 }

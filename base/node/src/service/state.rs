@@ -6,7 +6,7 @@ use core::marker::PhantomData;
 use core::mem;
 
 use synod_core::io::{StorageDamage, StorageSpace};
-use synod_core::replicated_log::BoundedReads;
+use synod_core::replicated_log::{BoundedReads, TransferWatch};
 use synod_core::{Chunks, Instant, LogIndex, ReadLevel, Refusal, StateMachineError};
 
 use super::Config;
@@ -14,10 +14,12 @@ use super::budget::Budget;
 #[cfg(feature = "metrics")]
 use super::export::Exporter;
 use super::fetches::Fetches;
+use super::markers::Markers;
 use super::monitor::Monitor;
 use super::repair::Repair;
 use super::requests::Requests;
 use super::restores::Restores;
+use super::schedule::Schedule;
 use super::shutdown::Shutdown;
 use super::snapshots::Snapshots;
 use crate::NodeError;
@@ -61,7 +63,12 @@ pub(super) struct Service<'a, L> {
     pub(super) delivered: LogIndex,
     /// The last entry that the state machine has applied.
     pub(super) applied: LogIndex,
+    pub(super) schedule: Schedule,
     pub(super) snapshots: Snapshots,
+    pub(super) markers: Markers,
+    pub(super) transfers: TransferWatch,
+    /// The earliest time at which the transfers are read again.
+    pub(super) transfers_due: Instant,
     pub(super) budget: Budget,
     /// Returns the space of the storage, once the node runs.
     pub(super) space: &'a (dyn Fn() -> Option<StorageSpace> + Sync),
@@ -90,6 +97,10 @@ impl<L> Service<'_, L> {
         let snapshots = Snapshots::new(&config);
         Self {
             budget: Budget::new(&config),
+            schedule: Schedule::new(&config),
+            markers: Markers::default(),
+            transfers: TransferWatch::default(),
+            transfers_due: Instant::START,
             space: &|| None,
             damage: &|| None,
             repair: Repair::default(),

@@ -256,7 +256,8 @@ impl<C: Members, M, D, N, L: LocalLog> Replica<C, M, D, N, L> {
 
     /// Drops entries that a durable snapshot covers. Returns the last one, if any was dropped.
     pub fn compact(&mut self, snapshot: SnapshotMeta) -> Option<LogIndex> {
-        let retained = self.limits.retained_entries;
+        let needed = self.needed_after.map_or(0, |it| snapshot.index().since(it));
+        let retained = self.limits.retained_entries.max(needed);
         let (log, configs) = (&mut self.log, &mut self.configs);
         self.pipeline
             .compact_log(log, configs, snapshot, retained, &mut self.outbox)

@@ -16,14 +16,23 @@ pub fn limit_replica<C, M, D, N>(
     limit: StorageLimit,
 ) -> Option<LogIndex> {
     replica.allowance = limit.allowance;
-    let is_default = replica.limits.retained_entries == LogLimits::default().retained_entries;
+    let retained = replica.limits.retained_entries;
+    let is_default = retained == LogLimits::default().retained_entries;
+    let was_needed = replica.needed_after.is_some();
+    let may_retain = is_default && limit.retention != Retention::Nothing;
+    replica.needed_after = limit.needed_after.filter(|_| may_retain);
+
     let pipeline = &mut replica.pipeline;
-    let covered = pipeline.snapshot_index().min(pipeline.delivered());
+    let snapshot = pipeline.snapshot_index();
+    let by_number = LogIndex(snapshot.0.saturating_sub(retained));
     let through = match limit.retention {
-        Retention::After(index) if is_default => covered.min(index),
-        Retention::Nothing => covered,
+        Retention::Nothing => snapshot,
+        Retention::After(index) if is_default => index.max(by_number),
+        Retention::Configured if was_needed => by_number,
         Retention::After(_) | Retention::Configured => return None,
     };
+    let covered = snapshot.min(pipeline.delivered());
+    let through = through.min(replica.needed_after.map_or(covered, |it| it.min(covered)));
     if through <= replica.log.compacted() {
         return None;
     }

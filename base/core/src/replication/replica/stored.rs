@@ -183,6 +183,8 @@ impl<P: ProtocolState, C: Members> StoredState<P, C> {
             outbox: Outbox::new(settings.limits.writes_in_flight),
             limits: settings.limits,
             allowance: Allowance::Unlimited,
+            needed_after: None,
+            staged_size: 0,
             disk: DiskWatch::default(),
             unnoted: None,
             pipeline,

@@ -1,0 +1,109 @@
+//! A database that stands in for the snapshots.
+//!
+//! A regular snapshot then only syncs the database, and stores a *marker*: a snapshot without bytes,
+//! up to which the log is compacted as usual. No protocol knows of markers. If one loads a marker
+//! for a peer, the node holds the load back, takes a whole snapshot, and answers that the marker
+//! was replaced.
+
+use core::time::Duration;
+
+use synod_core::machine::LoadId;
+use synod_core::replicated_log::LogLoaded;
+use synod_core::{Chunks, Instant, LogIndex, Status};
+
+/// The time within which a peer repeats its request for a snapshot.
+const FRESH: Duration = Duration::from_secs(10);
+
+/// The database of a state machine whose own snapshots are never empty, for `synod`.
+#[doc(hidden)]
+pub trait Database: Send + Sync {
+    /// Returns the size of the state, or `None` while all snapshots must be whole.
+    fn size_bytes(&self) -> Option<u64>;
+
+    /// Returns no chunks, and ends once the database has `through` on its disk.
+    fn sync(&self, through: LogIndex) -> Chunks;
+}
+
+/// The choice between a marker and a whole snapshot.
+#[derive(Default)]
+pub(super) struct Markers {
+    pub(super) database: Option<Box<dyn Database>>,
+    /// The loads that wait for a whole snapshot, each with the index of its marker.
+    held: Vec<(LoadId, LogIndex)>,
+    /// The number of markers in a row that a peer has asked for, and the index of the last one.
+    exported: (u32, LogIndex),
+    fresh_until: Instant,
+}
+
+impl Markers {
+    /// Returns the size of the state, if a regular snapshot may be a marker. A node without peers
+    /// takes whole ones, because nothing else could replace its database.
+    pub(super) fn state_bytes(&self, status: impl FnOnce() -> Status) -> Option<u64> {
+        let bytes = self.database.as_ref()?.size_bytes()?;
+        let status = status();
+        (status.voters.len() + status.learners.len() > 1).then_some(bytes)
+    }
+
+    /// Returns whether each marker ends in a whole snapshot, as with a witness.
+    pub(super) const fn are_in_vain(&self) -> bool {
+        self.exported.0 > 1
+    }
+
+    /// Begins a marker if one is possible, and returns its index and the sync that precedes it.
+    pub(super) fn begin(
+        &mut self,
+        applied: LogIndex,
+        status: &Status,
+    ) -> Option<(LogIndex, Chunks)> {
+        // A storage keeps only a newer snapshot, and a whole one must not wait for another entry.
+        let index = applied.previous();
+        if index <= status.snapshot || self.is_export_due() {
+            return None;
+        }
+        self.state_bytes(|| status.clone())?;
+        Some((index, self.database.as_ref()?.sync(applied)))
+    }
+
+    /// Takes note that a marker was replaced by the next one.
+    pub(super) const fn on_unused(&mut self) {
+        self.exported.0 = 0;
+    }
+
+    /// Returns whether the answer to a load is a marker, which the protocol must not get.
+    pub(super) fn holds(&mut self, load: LoadId, answer: Option<&LogLoaded>) -> bool {
+        let Some(LogLoaded::Snapshot { meta, .. }) = answer else {
+            return false;
+        };
+        if meta.size > 0 || self.database.is_none() {
+            return false;
+        }
+        if self.exported.1 != meta.index() {
+            self.exported = (self.exported.0.saturating_add(1), meta.index());
+        }
+        self.held.push((load, meta.index()));
+        true
+    }
+
+    /// Returns whether a peer waits for a whole snapshot.
+    pub(super) const fn is_export_due(&self) -> bool {
+        !self.held.is_empty()
+    }
+
+    /// Returns whether a whole snapshot is so new that its peer may not have asked for it yet.
+    pub(super) fn is_export_fresh(&self, now: Instant) -> bool {
+        now < self.fresh_until
+    }
+
+    /// Removes a load whose marker no longer exists.
+    pub(super) fn take_obsolete(
+        &mut self,
+        now: Instant,
+        snapshot: impl FnOnce() -> LogIndex,
+    ) -> Option<LoadId> {
+        let (_, marker) = *self.held.first()?;
+        (marker < snapshot()).then(|| {
+            self.fresh_until = now + FRESH;
+            self.held.remove(0).0
+        })
+    }
+}
