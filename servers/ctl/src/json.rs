@@ -74,6 +74,13 @@ fn node(poll: &Poll, id: NodeId) -> Value {
             "version": details.version,
             "protocol": details.protocol,
             "uptime_ms": details.uptime_ms,
+            "transfers": Vec::from_iter(details.transfers().iter().map(|it| json!({
+                "to": it.to.map(|to| to.0),
+                "snapshot": it.id.index.0,
+                "bytes": it.bytes,
+                "size_bytes": it.size_bytes,
+                "bytes_per_second": it.bytes_per_second,
+            }))),
             "counters": Map::from_iter(details.counters.iter().map(|(name, count)| (name.clone(), json!(count)))),
         })),
     })

@@ -56,6 +56,12 @@ fn print_text(poll: &Poll, args: StatusArgs) {
     for line in table(poll) {
         print_line(line.trim_end());
     }
+    for Report { view, details } in poll.reports.values().flatten() {
+        for transfer in details.iter().flat_map(NodeDetails::transfers) {
+            let text = transfer.with_labels(&poll.names.labels);
+            print_line(&format!("node {} {text}", poll.names.label(view.node)));
+        }
+    }
     if args.verbose {
         for line in poll
             .reports

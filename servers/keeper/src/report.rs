@@ -3,6 +3,7 @@
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use synod::core::replicated_log::TransferPhase;
 use synod::core::replication::IdentityEvent;
 use synod::core::{Instant, Refusal, SessionToken};
 use synod::node::ReadError;
@@ -112,6 +113,7 @@ pub(crate) fn log(config: &Config, imports: bool) -> impl Fn(&LogLine) + use<> {
             | Event::Identity(IdentityEvent::ClusterFounded(_) | IdentityEvent::CaughtUp) => {
                 info!("{line}")
             }
+            Event::SnapshotTransfer(it) if it.phase != TransferPhase::Stalled => info!("{line}"),
             Event::Diverged(_) => error!("{line}"),
             _ => warn!("{line}"),
         }

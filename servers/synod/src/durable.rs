@@ -24,9 +24,13 @@ pub type Export = Box<dyn FnOnce(&mut dyn Write) -> Result<()> + Send>;
 /// [`Durable::views`].
 pub type View<D> = Box<dyn FnMut(&<D as Api>::Query) -> Result<<D as Api>::Answer> + Send>;
 
+/// A function that makes all earlier commits durable, and returns the size of the data in bytes. See
+/// [`Durable::syncer`].
+pub type Syncer = Box<dyn FnMut() -> Result<u64> + Send>;
+
 /// A replicated state on disk, for [`start_durable`](crate::ServerBuilder::start_durable). All methods may block.
 /// They run on threads that are in the server's tokio runtime as those of `spawn_blocking` are, and
-/// so do views, exports and the drop. So an async driver needs only `Handle::current().block_on`.
+/// so do views, exports, the syncer and the drop. So an async driver needs only `Handle::current().block_on`.
 ///
 /// An error means that this copy of the database has failed, as by a full disk. It stops the node, and the transaction
 /// under way must not be committed. The errors of [`query`](Self::query), [`snapshot`](Self::snapshot) and
@@ -98,12 +102,31 @@ pub trait Durable: Api + Send {
         Ok(Vec::new())
     }
 
+    /// Opens a syncer, with which [the database is the snapshot][manual]. The server calls this at
+    /// its start, when the schema may not exist yet. Default: none.
+    ///
+    /// The node then calls the syncer where it would take a regular snapshot, and removes the entries
+    /// that the database has from its log. It calls [`snapshot`](Self::snapshot) only if a peer, a
+    /// backup, an upgrade or an operator needs one.
+    ///
+    /// The syncer runs on another thread, while commands continue. When it returns, each commit that
+    /// had ended before the call must outlast a power cut. The size may be an estimate of what
+    /// `snapshot` would write. An error stops the node.
+    ///
+    /// [manual]: crate::manual::using::durable#the-database-as-the-snapshot
+    fn syncer(&self) -> Result<Option<Syncer>> {
+        Ok(None)
+    }
+
     /// Freezes the data between two transactions, for example in a read transaction, and returns the function that
     /// writes it. Commands wait for this method, and not for that function. Leave out the records of the server.
     fn snapshot(&self) -> Result<Export>;
 
     /// Replaces all data by that of a snapshot, in the transaction. If `snapshot` fails because a newer one has arrived,
     /// the server calls this again in the same transaction. Read `snapshot` to its end.
+    ///
+    /// The restore need only appear atomic. If transactions are held in memory, fill new tables, and
+    /// let [`commit`](Self::commit) switch to them.
     fn restore(&mut self, snapshot: &mut dyn Read) -> Result<()>;
 
     /// Freezes the data as [`snapshot`](Self::snapshot) does, for bytes that are equal on all correct replicas. The nodes

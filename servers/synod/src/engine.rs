@@ -4,6 +4,7 @@
 mod app;
 mod comparison;
 mod control;
+mod database;
 mod freezes;
 mod history;
 mod hosted;
@@ -38,6 +39,7 @@ use crate::verification::Divergence;
 pub(crate) use app::{App, OnDisk, Raw};
 pub(crate) use comparison::hash;
 pub(crate) use control::{Control, SESSION, Transfer};
+pub(crate) use database::QUICK;
 use history::History;
 use hosted::Hosted;
 #[cfg(test)]
@@ -81,7 +83,7 @@ enum Batch {
     Restored,
     /// Later entries are ignored, and the end of the batch stops the node.
     Failed(String),
-    /// A repair has broken off. Nothing is applied or committed until a restore succeeds.
+    /// The state is missing or incomplete. Nothing is applied or committed until a restore succeeds.
     Void,
 }
 
@@ -90,7 +92,9 @@ impl Engine {
     pub(crate) fn new(app: Box<dyn App>, cluster: ClusterId, options: Options) -> Result<Self> {
         let records = app.records()?;
         let is_durable = records.is_some();
-        let (mut records, sessions, stored) = stored::load(records.unwrap_or_default(), cluster)
+        let records = records.unwrap_or_default();
+        let has_markers = stored::allows_markers(&records);
+        let (mut records, sessions, stored) = stored::load(records, cluster)
             .map_err(|why| format!("the records of the server in the database are unusable: {why}; correct its path, or start with an empty database"))?;
         let contradicted = records.contradicted();
         let history = History::new(&mut records, stored, &options)?;
@@ -119,6 +123,7 @@ impl Engine {
             responses: Responses::default(),
         };
         engine.check_version(records.version())?;
+        engine.open_database(has_markers)?;
         engine.publish(records);
         // `History::new` has refused the database unless this entry is skipped.
         contradicted.inspect(|verdict| old_entries::skip(&engine.shared, *verdict));
@@ -389,7 +394,7 @@ impl Engine {
         snapshot: Chunks,
         check: fn(&Self, &Records) -> Result<()>,
     ) -> Result<()> {
-        let (mut records, sessions, data) = stored::thaw(snapshot)?;
+        let (mut records, sessions, data) = stored::thaw(self.shared.measured(snapshot))?;
         check(self, &records)?;
         self.check_version(records.version())?;
         self.check_origin(records.origin().or_else(|| records.own_origin()))?;
@@ -406,6 +411,7 @@ impl Engine {
         }
         self.hosted.replace(&self.shared, &mut records)?;
         self.sessions = sessions;
+        self.shared.database.on_restored();
         self.publish(records);
         Ok(())
     }
@@ -425,7 +431,9 @@ impl Engine {
             old_entries::mark_stored(&self.shared, through, &self.options.skipped);
         }
         let mut changes = BTreeMap::new();
+        let has_markers = self.shared.database.needs_format.load(Relaxed);
         if self.shared.is_durable {
+            self.shared.database.check()?;
             if matches!(self.batch, Batch::Restored) {
                 let void = self.app.records()?.into_iter().flatten();
                 changes.extend(void.map(|(key, _)| (key, None)));
@@ -434,8 +442,8 @@ impl Engine {
             changes.append(&mut stored::changes(
                 records,
                 &mut self.sessions,
-                self.cluster,
-                through,
+                (self.cluster, through),
+                has_markers,
             ));
             self.stored = through;
         }
@@ -444,6 +452,7 @@ impl Engine {
         lock(&self.shared.queries).committing = through;
         naming(what, || self.app.commit(through, &Vec::from_iter(changes)))?;
         lock(&self.shared.queries).committed = through;
+        self.shared.database.has_format.store(has_markers, Relaxed);
         self.batch = Batch::None;
         if !self.shared.lock().records.changed.is_empty() {
             self.shared.change(|state| state.records.changed.clear());
@@ -456,6 +465,7 @@ impl Drop for Engine {
     fn drop(&mut self) {
         // A frozen state may hold a transaction of the database.
         self.shared.lock().comparisons.frozen.clear();
+        *lock(&self.shared.database.syncer) = None;
         self.shared.change(|state| state.has_ended = true);
     }
 }

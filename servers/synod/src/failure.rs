@@ -53,6 +53,9 @@ pub(crate) const EXISTING_DATA: &str = "the database has existing data with whic
 pub(crate) const LACKS_IMPORT: &str = "the database lacks the existing data that the cluster has \
     imported; start on a copy of the imported database, or replace the node";
 
+pub(crate) const LACKS_DATABASE: &str = "the database is missing or outdated, and the data \
+    directory has no other copy of the state; if the path of the database is wrong, correct it";
+
 /// The cause of an error, where its variant does not tell it. The errors of starts, requests and
 /// operators have a method `kind`, and that of a stopped server converts with `From`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
@@ -97,6 +100,7 @@ impl FailureKind {
             (EMPTY_STORAGE, Self::LostData),
             (CORRECT_STORAGE, Self::LostData),
             (LACKS_IMPORT, Self::LostData),
+            (LACKS_DATABASE, Self::LostData),
             (EXISTING_DATA, Self::ExistingData),
             (OTHER_HISTORY, Self::ChangedHistory),
             (OUTSIDE, Self::NotAMember),

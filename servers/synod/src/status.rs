@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use synod_core::codec::formats::trailing;
+use synod_core::replicated_log::SnapshotTransfer;
 use synod_core::{LogIndex, NodeId, Status};
 use synod_node::handle::{Histogram, NodeReport};
 
@@ -83,6 +84,8 @@ pub struct NodeDetails {
     pub apply: Histogram,
     /// The latencies of reads.
     pub read: Histogram,
+    /// `None` if there are none. Releases up to 0.1.4 omit it.
+    pub(crate) transfers: Option<Vec<SnapshotTransfer>>,
 }
 
 /// The progress of a peer, as its leader sees it.
@@ -216,7 +219,14 @@ impl NodeDetails {
             sync: report.latencies.sync,
             apply: report.latencies.apply,
             read: report.latencies.read,
+            transfers: Some(report.snapshot.transfers).filter(|it| !it.is_empty()),
         }
+    }
+
+    /// Returns the snapshots that the node sends or receives, unless they have stalled.
+    #[must_use]
+    pub fn transfers(&self) -> &[SnapshotTransfer] {
+        self.transfers.as_deref().unwrap_or_default()
     }
 
     /// Returns a counter of [`synod_node::Metrics`].
@@ -235,7 +245,7 @@ synod_core::codec! {
     struct NodeDetails {
         version, protocol, cluster, uptime_ms, leader_age_ms, write_age_ms, last, compacted,
         log_bytes, uncommitted_bytes, outstanding_requests, links, peers, snapshot_activity,
-        snapshot_bytes, snapshot_error, counters, commit, sync, apply, read,
+        snapshot_bytes, snapshot_error, counters, commit, sync, apply, read, transfers as trailing,
     };
     struct PeerDetails { node, matched, in_flight_bytes, state, silent_ms };
     struct Roster {

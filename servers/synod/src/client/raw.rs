@@ -102,7 +102,7 @@ impl RawClient {
         client.with_timeout(self.timeout)
     }
 
-    #[cfg(feature = "lock")]
+    #[cfg(feature = "store")]
     pub(super) fn service(&self) -> Option<BuiltIn> {
         self.shared.service
     }

@@ -242,6 +242,10 @@ impl Gate {
 
     /// Raises the version of the cluster as far as the members allow, after its origin.
     pub(crate) async fn raise(&self) -> Result<(), String> {
+        // Such a node knows neither, and would take its cluster for a new one.
+        if self.engine.database.is_lost() {
+            return Ok(());
+        }
         if let Some(origin) = self.engine.missing_origin() {
             // Without a time, because the first entry with one must set the version.
             let entry = origin.call().into_command(0).expect("it is a command");

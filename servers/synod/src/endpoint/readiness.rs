@@ -136,7 +136,7 @@ impl Readiness {
     async fn target(&self) -> Result<LogIndex, Unready> {
         match self.node.read_index(ReadLevel::Linearizable).await {
             Ok(index) => Ok(index),
-            // A witness, and a follower that forwards nothing, have only their own commit index.
+            // A witness has no state to read, and knows only its own commit index.
             Err(ReadError::Rejected(rejected))
                 if matches!(
                     rejected.refusal,

@@ -8,7 +8,7 @@ use synod_core::{Chunks, LogIndex, StateMachine};
 use super::contained;
 use super::stream::{Reader, chunks_of};
 use crate::api::Step;
-use crate::durable::{Durable, Result, View};
+use crate::durable::{Durable, Result, Syncer, View};
 use crate::encoding::{encode_answer, failure};
 use crate::replicated::{Replicated, Typed, answer, decode_entry};
 
@@ -61,6 +61,10 @@ pub(crate) trait App: Send {
 
     fn views(&self) -> Result<Vec<RawView>> {
         Ok(Vec::new())
+    }
+
+    fn syncer(&self) -> Result<Option<Syncer>> {
+        Ok(None)
     }
 
     fn snapshot(&self) -> Result<Chunks>;
@@ -200,6 +204,10 @@ impl<D: Durable> App for OnDisk<D> {
     fn views(&self) -> Result<Vec<RawView>> {
         let raw = |mut view: View<D>| -> RawView { Box::new(move |it| answer::<D>(it, &mut view)) };
         Ok(self.0.views()?.into_iter().map(raw).collect())
+    }
+
+    fn syncer(&self) -> Result<Option<Syncer>> {
+        self.0.syncer()
     }
 
     fn snapshot(&self) -> Result<Chunks> {

@@ -19,7 +19,7 @@ use super::shared::{Frozen, News, Part, Shared};
 use super::{Batch, Engine};
 use crate::durable;
 use crate::encoding::describe;
-use crate::failure::{EXISTING_DATA, is_too_deep};
+use crate::failure::{EXISTING_DATA, LACKS_DATABASE, is_too_deep};
 use crate::runtime::lock;
 use crate::verification::{Divergence, Verification};
 use crate::wire::CHUNK_TIMEOUT;
@@ -249,6 +249,7 @@ impl Engine {
 
     pub(super) fn check_whole(&self) -> durable::Result<()> {
         match self.batch {
+            Batch::Void if self.shared.database.is_lost() => Err(LACKS_DATABASE.into()),
             Batch::Void => Err("a repair of the state has not been completed".into()),
             Batch::None | Batch::Open | Batch::Restored | Batch::Failed(_) => Ok(()),
         }

@@ -76,6 +76,7 @@ impl Engine {
         if self.app.is_typed() {
             self.history.end = end.unwrap_or_default();
             self.shared.lock().comparisons.keeps_history = self.options.verify_every.is_some();
+            self.shared.lock().comparisons.is_rebuilt = self.stored == LogIndex::START;
             self.shared.is_replaying.store(end.is_some(), Relaxed);
             // The file of a database may have changed while the node was down.
             self.shared.changed.fetch_max(self.stored.0, Relaxed);
@@ -179,7 +180,9 @@ impl Shared {
             self.lock().comparisons.is_confirming = true;
             let within = ATTEMPT + self.lock().comparisons.cost * TRIES;
             // A verdict after the time-out still stops the node.
-            timeout(runtime, within, self.checkpoint()).await.ok();
+            if !self.spares_digests() || self.lock().comparisons.is_rebuilt {
+                timeout(runtime, within, self.checkpoint()).await.ok();
+            }
             self.change(|state| _ = self.is_replaying.fetch_and(state.has_ended, Relaxed));
         }
         self.replayed().await
@@ -192,7 +195,7 @@ impl Shared {
 
     /// Leaves a checkpoint for a later replay, unless the digest is too slow to wait for.
     pub(crate) async fn record(&self, runtime: &Runtime) {
-        if self.lock().comparisons.cost < ATTEMPT {
+        if !self.spares_digests() && self.lock().comparisons.cost < ATTEMPT {
             timeout(runtime, ATTEMPT, self.checkpoint()).await.ok();
         }
     }

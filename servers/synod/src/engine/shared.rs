@@ -12,6 +12,7 @@ use bytes::Bytes;
 use synod_core::{Chunks, LogIndex, NodeId};
 
 use super::control::{Control, Transfer};
+use super::database::Database;
 use super::origin::Origin;
 use super::records::Records;
 use crate::builtin::Services;
@@ -24,6 +25,7 @@ use crate::verification::Verification;
 pub(crate) struct Shared {
     /// Whether the application keeps its state in a database.
     pub(crate) is_durable: bool,
+    pub(crate) database: Database,
     pub(super) version: AtomicU32,
     /// Whether the records have format 2. The transport asks before each message.
     pub(super) has_format_2: AtomicBool,
@@ -82,6 +84,10 @@ pub(crate) struct Comparisons {
     pub(super) has_warned: bool,
     /// The time that the last digest has taken.
     pub(crate) cost: Duration,
+    /// Whether that digest was quick although the state was large.
+    pub(crate) is_quick: bool,
+    /// Whether the state is rebuilt from a snapshot or the log, and not taken from a database.
+    pub(super) is_rebuilt: bool,
     /// Whether this node asks for comparisons in order to leave checkpoints in the log.
     pub(crate) keeps_history: bool,
     /// The entry of the last comparison with a majority or a difference. During a replay, only
@@ -214,6 +220,11 @@ impl Shared {
     /// Returns whether this node waits for the data that the cluster has imported.
     pub(crate) fn lacks_import(&self) -> bool {
         self.lock().records.origins_are(Origin::lacks)
+    }
+
+    /// Returns whether this node waits for a peer's state, without having had a wrong one.
+    pub(crate) fn lacks_data(&self) -> bool {
+        self.database.is_lost() || self.lacks_import()
     }
 
     pub(crate) fn changed(&self) -> LogIndex {

@@ -45,10 +45,14 @@ impl StateMachine for Engine {
         });
         let (services, data) = frozen.map_err(flatten)?;
         let front = stored::freeze(&self.shared.lock().records, services, &self.sessions);
-        Ok(Chunks::new(front.chain(data)))
+        Ok(self.shared.measured(Chunks::new(front.chain(data))))
     }
 
-    fn restore(&mut self, snapshot: Chunks) -> std::result::Result<(), StateMachineError> {
+    fn restore(&mut self, mut snapshot: Chunks) -> std::result::Result<(), StateMachineError> {
+        let Some(first) = snapshot.find(|it| !it.as_ref().is_ok_and(Bytes::is_empty)) else {
+            return self.lose_database().map_err(flatten);
+        };
+        let snapshot = Chunks::new(std::iter::once(first).chain(snapshot));
         self.replace(snapshot, |_, _| Ok(())).map_err(flatten)
     }
 

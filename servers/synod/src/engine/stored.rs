@@ -28,6 +28,10 @@ const HEAD: &[u8] = b"h";
 /// because that of the sessions begins with 1.
 const FORMATS: RangeInclusive<u8> = 1..=2;
 
+/// The format of a database that may be its node's only copy of the state. Its snapshots have one of
+/// the other formats, so peers need not know it.
+const MARKERS: u8 = 3;
+
 fn format(records: &Records) -> u8 {
     records.format_2_since().map_or(1, |_| 2)
 }
@@ -72,16 +76,27 @@ pub(crate) fn thaw(mut snapshot: Chunks) -> Result<(Records, SessionTable, Chunk
 pub(super) fn changes(
     records: &Records,
     sessions: &mut SessionTable,
-    cluster: ClusterId,
-    applied: LogIndex,
+    (cluster, applied): (ClusterId, LogIndex),
+    allows_markers: bool,
 ) -> BTreeMap<Vec<u8>, Option<Bytes>> {
     let sessions = sessions.take_changes().into_iter();
     let sessions = sessions.map(|(ClientId(id), record)| (key(b's', id.0, b""), record));
     let changed = records.changed.iter();
     let changed = changed.map(|key| (key.clone(), records.all.get(key).cloned()));
-    let head = (format(records), (cluster, applied)).to_bytes();
+    let format = if allows_markers {
+        MARKERS
+    } else {
+        format(records)
+    };
+    let head = (format, (cluster, applied)).to_bytes();
     let head = (HEAD.into(), Some(head));
     sessions.chain(changed).chain([head]).collect()
+}
+
+/// Returns whether the records of a database have the format [`MARKERS`].
+pub(super) fn allows_markers(stored: &[(Vec<u8>, Vec<u8>)]) -> bool {
+    let is_head = |(key, value): &(Vec<u8>, Vec<u8>)| key == HEAD && value.starts_with(&[MARKERS]);
+    stored.iter().any(is_head)
 }
 
 /// Reads the records of a database, and returns its applied index.
@@ -103,8 +118,8 @@ pub(super) fn load(
     }
     let mut head = records.all.remove(HEAD).ok_or("the first one is missing")?;
     let format = u8::decode(&mut head)?;
-    if !FORMATS.contains(&format) {
-        return Err(format!("their format is {format}, and this release reads 1 and 2").into());
+    if !FORMATS.contains(&format) && format != MARKERS {
+        return Err(format!("their format is {format}, and this release reads 1 to 3").into());
     }
     let (owner, applied) = <(ClusterId, LogIndex)>::decode_all(head)?;
     if owner != cluster {
@@ -229,7 +244,7 @@ mod tests {
         let golden = RECORDS.into_iter().chain(further);
         let golden = BTreeMap::from_iter(golden.map(|(k, v)| (unhex(k).into(), unhex(v).into())));
         let (records, mut sessions) = sample();
-        let written = changes(&records, &mut sessions, CLUSTER, LogIndex(5)).into_iter();
+        let written = changes(&records, &mut sessions, (CLUSTER, LogIndex(5)), false).into_iter();
         let written = written.map(|(key, value)| (key, Vec::from(value.unwrap())));
         assert_eq!(BTreeMap::from_iter(written), golden);
 
@@ -274,10 +289,21 @@ mod tests {
         assert_eq!(snapshot[0], 3);
         assert_eq!(thaw(snapshot.into()).unwrap().0.all, records.all);
 
-        let written = changes(&records, &mut sessions, CLUSTER, LogIndex(5));
+        let written = changes(&records, &mut sessions, (CLUSTER, LogIndex(5)), false);
         assert_eq!(written[HEAD].as_ref().unwrap()[0], 2);
         let written = written.into_iter().map(|it| (it.0, it.1.unwrap().into()));
         assert_eq!(load(written.collect(), CLUSTER).unwrap().0.all, records.all);
+    }
+
+    #[test]
+    fn only_the_database_has_the_format_for_markers() {
+        let (records, mut sessions) = sample();
+        let written = changes(&records, &mut sessions, (CLUSTER, LogIndex(5)), true);
+        let golden = unhex("03 0700000000000000 0500000000000000");
+        assert_eq!(written[HEAD], Some(golden));
+        let written = Vec::from_iter(written.into_iter().map(|it| (it.0, it.1.unwrap().into())));
+        assert!(allows_markers(&written));
+        assert_eq!(load(written, CLUSTER).unwrap().0.all, records.all);
     }
 
     #[test]

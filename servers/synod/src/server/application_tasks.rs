@@ -13,6 +13,7 @@ use synod_time::timeout;
 use super::event::{Event, Observer};
 use crate::endpoint::{Endpoint, Unready};
 use crate::engine::{Control, News, State};
+use crate::failure::LACKS_DATABASE;
 use crate::runtime::lock;
 use crate::verification::Verification;
 
@@ -40,6 +41,7 @@ pub(super) async fn run(endpoint: &Endpoint, observer: &Observer) {
         raise_version(endpoint),
         drop_old_entries(endpoint),
         store_format(endpoint),
+        leave_markers(endpoint, observer),
         fire_timers(endpoint),
         leave_bad_disk(endpoint),
         endpoint.operations.readiness.catch_up(&mut why),
@@ -83,7 +85,11 @@ async fn act_on_news(endpoint: &Endpoint, observer: &Observer) {
                     if needs_snapshot && let Ok(status) = endpoint.node.status().await {
                         to_cover = to_cover.max(status.committed).max(status.applied);
                     }
-                    if is_isolated {
+                    if engine.database.is_lost() {
+                        Event::Warning(format!(
+                            "answers no client until it has the state of a peer, because {LACKS_DATABASE}"
+                        ))
+                    } else if is_isolated {
                         Event::Warning("is isolated and answers no client, because its state differs; see `synod-ctl verify`".into())
                     } else {
                         Event::Notice("is no longer isolated".into())
@@ -181,6 +187,30 @@ async fn store_format(endpoint: &Endpoint) -> Option<()> {
     {
         endpoint.runtime.sleep(SNAPSHOT_PAUSE).await;
     }
+    None
+}
+
+/// Opens the way back to earlier releases once the database no longer has a syncer.
+async fn leave_markers(endpoint: &Endpoint, observer: &Observer) -> Option<()> {
+    let (gate, database) = (&endpoint.gate, &endpoint.gate.engine.database);
+    if database.has_syncer() || !database.has_format() {
+        return None;
+    }
+    let marker = endpoint.node.status().await.ok()?.snapshot;
+    while cover(endpoint, marker).await.is_err() {
+        endpoint.node.status().await.ok()?;
+        endpoint.runtime.sleep(SNAPSHOT_PAUSE).await;
+    }
+    database.drop_format();
+    // Only the commit of an entry stores the format.
+    while database.has_format() {
+        endpoint.node.status().await.ok()?;
+        gate.propose(&Control::Timer).await.ok();
+        endpoint.runtime.sleep(PAUSE).await;
+    }
+    let text =
+        "has a whole snapshot again, so its database is no longer the only copy of the state";
+    observer(&Event::Notice(text.into()));
     None
 }
 

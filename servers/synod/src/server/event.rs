@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use futures::StreamExt as _;
 use synod_core::machine::labels::Labels;
-use synod_core::replicated_log::RoleChange;
+use synod_core::replicated_log::{RoleChange, SnapshotTransfer};
 use synod_core::replication::IdentityEvent;
 use synod_core::{NodeId, Role};
 use synod_node::stream::TransportEvent;
@@ -38,6 +38,8 @@ pub enum Event {
     Failed(NodeError),
     /// The states of the replicas differ. Each node that has taken part reports the comparison.
     Diverged(Verification),
+    /// A snapshot to or from this node has begun, stalled or ended, or has moved for another 10 s.
+    SnapshotTransfer(SnapshotTransfer),
 }
 
 /// The receiver of a server's events.
@@ -80,6 +82,9 @@ pub(super) async fn report(mut events: Events, observer: Observer) {
                 "has restored its state from a snapshot up to entry {}",
                 meta.index().0
             ))),
+            EventOrGap::Event(NodeEvent::SnapshotTransfer(transfer)) => {
+                Some(Event::SnapshotTransfer(transfer))
+            }
             EventOrGap::Event(event) => identity_event(&event).map(Event::Identity),
             EventOrGap::Missed(_) => None,
         };
@@ -112,6 +117,7 @@ impl Event {
             Self::Notice(text) | Self::Warning(text) => text.clone(),
             Self::Failed(error) => format!("has ended: {error}"),
             Self::Diverged(found) => found.with_labels(&labels),
+            Self::SnapshotTransfer(transfer) => transfer.with_labels(&labels),
         }
     }
 }

@@ -43,13 +43,7 @@ pub(super) fn rebuild(
     through: Option<LogIndex>,
 ) -> Result<(Restored, Engine), StartError> {
     let state = Arc::new(Mutex::new(state));
-    let replaced = replace_log(
-        settings,
-        config,
-        &storage,
-        Lent(Arc::clone(&state)),
-        through,
-    );
+    let replaced = replace_log(settings, config, &storage, &state, through);
     let restored = replaced.map_err(|error| match error.downcast::<StartError>() {
         Ok(error) => *error,
         Err(error) => StartError::directory(&settings.data, format!("the recovery has failed: {error}; start the node again to continue. To give up, delete its file `recover` and the database of a durable state, unless `{BACKUP}` exists")),
@@ -113,7 +107,7 @@ fn replace_log(
     settings: &Settings,
     config: &ProtocolConfig,
     storage: &Arc<dyn LogStorage>,
-    state: Lent,
+    state: &Arc<Mutex<Engine>>,
     through: Option<LogIndex>,
 ) -> Result<Restored, Box<dyn Error>> {
     let data = &settings.data;
@@ -149,6 +143,9 @@ fn replace_log(
             "recovers the cluster from its own log{}: {report}",
             limit.unwrap_or_default()
         )));
+        let is_marker = old.snapshot.as_ref().is_some_and(|it| it.size == 0);
+        let applied = is_marker.then(|| lock(state).applied());
+        let state = Lent(Arc::clone(state), applied.unwrap_or_default());
         backup::save(survivor.through(last).into_backup(state)?, &file)?;
     }
 
@@ -200,8 +197,9 @@ fn overwrite(
     Ok(new)
 }
 
-/// The state machine of the server, while a backup uses it. It is offered the whole log, also if it is durable.
-struct Lent(Arc<Mutex<Engine>>);
+/// The state machine of the server, while a backup uses it. A durable one is offered the whole log, too,
+/// unless it continues after this entry because the snapshot is a marker.
+struct Lent(Arc<Mutex<Engine>>, LogIndex);
 
 impl StateMachine for Lent {
     fn apply(&mut self, index: LogIndex, command: &Bytes) -> Bytes {
@@ -210,6 +208,10 @@ impl StateMachine for Lent {
 
     fn query(&self, query: &Bytes) -> Bytes {
         lock(&self.0).query(query)
+    }
+
+    fn applied(&self) -> LogIndex {
+        self.1
     }
 
     fn snapshot(&self) -> Result<Chunks, StateMachineError> {

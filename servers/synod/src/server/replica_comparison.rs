@@ -20,7 +20,7 @@ use super::replica_repair;
 use super::replica_requests::{Members, compare, compare_without};
 use crate::durable;
 use crate::endpoint::Endpoint;
-use crate::engine::{Options, State, contained, hash};
+use crate::engine::{Options, QUICK, State, contained, hash};
 use crate::runtime::lock;
 use crate::verification::Verification;
 
@@ -29,6 +29,10 @@ const REST: u32 = 200;
 
 /// The time without a command after which the leader compares early.
 const QUIET: Duration = Duration::from_millis(500);
+
+/// The time after which databases that are their own snapshots are compared without a change. Nothing
+/// else would find their damage.
+const UNREAD: Duration = Duration::from_hours(24);
 
 /// Does the work for comparisons and repairs until the node ends.
 pub(super) async fn run(members: Members<'_>, options: &Options, observer: &Observer) {
@@ -59,7 +63,12 @@ async fn use_frozen_states(members: Members<'_>) -> Option<()> {
             let hashing = members.endpoint.runtime.unblock(move || {
                 let began = Instant::now();
                 let digest = contained(|| hash(&shared, frozen.chunks));
-                shared.lock().comparisons.cost = frozen.took + began.elapsed();
+                let (cost, own) = (
+                    frozen.took + began.elapsed(),
+                    &mut shared.lock().comparisons,
+                );
+                (own.cost, own.is_quick) =
+                    (cost, cost < QUICK && shared.is_large() && digest.is_ok());
                 digest.map_err(|error| error.to_string())
             });
             digest = Some(hashing.await);
@@ -87,7 +96,7 @@ async fn record_early(endpoint: &Endpoint) {
         let builds = BTreeMap::from_iter(lock(&endpoint.gate.lifecycle).contacts.other_builds());
         let is_rollout = builds.values().any(Option::is_some);
         let is_for_all = is_rollout || engine.changed() == before;
-        let is_due = is_for_all || round.is_power_of_two();
+        let is_due = (is_for_all || round.is_power_of_two()) && !engine.spares_digests();
         // Replicas that differ would raise an alarm at each pause.
         let differs = engine.lock().comparisons.latest.has_difference();
         if is_due && !differs && engine.has_changed() && node.leader() == Some(node.node()) {
@@ -106,6 +115,7 @@ async fn schedule(members: Members<'_>, every: Option<Duration>) -> Option<()> {
     let task = Task::start("comparison", endpoint.node.node().0);
     let mut compared_links = BTreeMap::new();
     let mut round = 0;
+    let mut read_due = endpoint.runtime.now() + UNREAD;
     loop {
         let wanted = engine.wait(|State { comparisons, .. }| {
             let wanted = comparisons.wanted.take();
@@ -123,7 +133,9 @@ async fn schedule(members: Members<'_>, every: Option<Duration>) -> Option<()> {
         if !is_wanted {
             let has_spared = engine.lock().comparisons.latest.spared().is_some();
             // A peer with a new link may have restarted, and so rebuilt its state.
-            let has_news = has_changed || has_spared || links != compared_links;
+            let has_new_peer = links != compared_links && !engine.spares_digests();
+            let is_unread = engine.database.has_syncer() && endpoint.runtime.now() > read_due;
+            let has_news = has_changed || has_spared || has_new_peer || is_unread;
             let leads = endpoint.node.leader() == Some(endpoint.node.node());
             let is_useless = links.is_empty() && !engine.lock().comparisons.keeps_history;
             if !(leads && has_news && engine.has_begun()) || is_useless {
@@ -141,6 +153,7 @@ async fn schedule(members: Members<'_>, every: Option<Duration>) -> Option<()> {
         if outcome.is_ok() || !endpoint.is_stopping.load(Relaxed) {
             task.attempted(endpoint.runtime.now(), &outcome);
         }
+        read_due = endpoint.runtime.now() + UNREAD;
         compared_links = outcome.map(|_| links).unwrap_or_default();
     }
 }

@@ -64,15 +64,18 @@ pub(super) async fn hand_over(endpoint: &Endpoint) {
     }
 }
 
-/// Repairs this node whenever it is isolated, if that is the setting or it lacks imported data.
+/// Repairs this node whenever it is isolated, if that is the setting or it lacks its data.
 pub(super) async fn run(members: Members<'_>, setting: Divergence, observer: &Observer) {
     let (endpoint, engine) = (members.endpoint, &members.endpoint.gate.engine);
     if setting != Divergence::Repair {
-        while engine.isolation().await.is_some() && engine.lacks_import() {
+        while engine.isolation().await.is_some() && engine.lacks_data() {
             if let Err(why) = repair(members, observer).await {
-                observer(&Event::Warning(format!(
-                    "waits for the imported data: {why}"
-                )));
+                let what = if engine.lacks_import() {
+                    "the imported data"
+                } else {
+                    "the state of a peer"
+                };
+                observer(&Event::Warning(format!("waits for {what}: {why}")));
                 endpoint.runtime.sleep(PAUSES.delay(1, fresh_seed())).await;
             }
         }
@@ -104,7 +107,7 @@ async fn repair(members: Members<'_>, observer: &Observer) -> Result<()> {
     // The isolation may date from before a restart, and the majority of that time may be gone.
     let found = compare(members).await?;
     let mut donors = found.majority.clone();
-    if donors.is_empty() && engine.lacks_import() && !found.has_difference() {
+    if donors.is_empty() && engine.lacks_data() && !found.has_difference() {
         donors.extend(found.compared());
     }
     if !engine.is_isolated() {
@@ -120,7 +123,7 @@ async fn repair(members: Members<'_>, observer: &Observer) -> Result<()> {
             .contacts
             .other_builds(),
     );
-    donors.retain(|donor| engine.lacks_import() || !others.contains_key(donor));
+    donors.retain(|donor| engine.lacks_data() || !others.contains_key(donor));
     let choice = (fresh_seed() as usize).checked_rem(donors.len());
     let donor = donors[choice.ok_or(OTHER_BUILD)?];
 

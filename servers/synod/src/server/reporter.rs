@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
 use synod_core::NodeId;
+use synod_core::replicated_log::{SnapshotTransfer, TransferPhase};
 use synod_core::replication::IdentityEvent;
 use synod_node::stream::{HandshakeError, TransportEvent};
 use tracing::{Level, Span, Value};
@@ -80,8 +81,13 @@ impl LogLine {
                     why: HandshakeError::Security(_),
                     ..
                 },
-            ) => Level::WARN,
+            )
+            | Event::SnapshotTransfer(SnapshotTransfer {
+                phase: TransferPhase::Stalled,
+                ..
+            }) => Level::WARN,
             Event::Role(_)
+            | Event::SnapshotTransfer(_)
             | Event::Transport(_)
             | Event::WaitsForFounder(..)
             | Event::Notice(_)

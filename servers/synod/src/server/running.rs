@@ -208,6 +208,11 @@ impl<S> Server<S> {
     /// Waits until this node is a member and has applied every command that was acknowledged before the call. A named
     /// node that has lost its volume must also have replaced its former self.
     ///
+    /// On each node that has a state, a [direct read of its database][direct] that begins afterwards
+    /// is therefore linearizable. A witness has no state.
+    ///
+    /// [direct]: crate::manual::using::durable#reading-the-database-directly
+    ///
     /// # Errors
     ///
     /// [`StartError::Unreachable`] after `within`, with the failure of each peer. The server keeps trying.

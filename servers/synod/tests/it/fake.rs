@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use synod::bytes::Bytes;
-use synod::durable::{Durable, Export, Result, View};
+use synod::durable::{Durable, Export, Result, Syncer, View};
 use synod::{Api, Context};
 
 use crate::support::PATIENCE;
@@ -42,6 +42,9 @@ pub(crate) struct Contents {
     /// Makes the next export of any disk with this flag fail after its data.
     pub(crate) export_fails_once: Arc<AtomicBool>,
     pub(crate) views: usize,
+    /// The size that a syncer reports, if there is one, and the tables at its last call.
+    pub(crate) syncs_bytes: Option<u64>,
+    pub(crate) synced: Tables,
     held: &'static str,
 }
 
@@ -170,6 +173,19 @@ impl Durable for Fake {
             })
         };
         Ok((0..self.disk.lock().views).map(view).collect())
+    }
+
+    fn syncer(&self) -> Result<Option<Syncer>> {
+        let disk = self.disk.clone();
+        let bytes = disk.lock().syncs_bytes;
+        Ok(bytes.map(|bytes| -> Syncer {
+            Box::new(move || {
+                let committed = disk.lock().committed.clone();
+                disk.call("sync")?;
+                disk.lock().synced = committed;
+                Ok(bytes)
+            })
+        }))
     }
 
     fn snapshot(&self) -> Result<Export> {

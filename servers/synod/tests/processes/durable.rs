@@ -2,6 +2,7 @@
 
 mod failures;
 mod import;
+mod markers;
 mod queries;
 
 use std::time::Duration;

@@ -45,13 +45,14 @@ pub(super) async fn serve<L: Log>(joined: Joined<L>, in_use: &InUse, ended: Rele
     let engine = engine
         .run_as(settings.id)
         .replaying((!founds).then(|| restored.last()));
+    let database = engine.database(restored.snapshot.as_ref().map_or(0, |it| it.size));
     let environment = Environment {
         storage: parts.storage,
         transport: peers.transport,
         clock: runtime.clone(),
     };
     let (node, handle) = Node::new(log, engine, environment, joined.node);
-    let node = node.postpone_snapshots_while({
+    let node = node.with_database(database).postpone_snapshots_while({
         let (engine, lifecycle) = (Arc::clone(&shared), Arc::clone(&peers.lifecycle));
         let rank = move || lock(&lifecycle).contacts.rank();
         move || engine.is_replaying() || engine.awaits_other_snapshots(&rank)

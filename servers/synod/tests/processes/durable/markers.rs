@@ -1,0 +1,351 @@
+//! The database as the snapshot, and other costs of a large database.
+
+use std::time::Duration;
+
+use futures::future::join_all;
+use synod::core::replicated_log::LogLimits;
+use synod::test::MemoryCluster;
+use synod::{Protocol, Server, ServerBuilder};
+use synod_testkit::wait::eventually;
+
+use super::{add, follower, rows, start, submit};
+use crate::fake::{Disk, Fake, Tables};
+use crate::support::{PATIENCE, PROTOCOLS, assert_says, soon, stop_all, wait_for};
+
+/// Three nodes with syncers. Each takes a snapshot after ten entries, and retains none.
+struct Marked {
+    cluster: MemoryCluster,
+    protocol: Protocol,
+    servers: Vec<Server<Fake>>,
+    disks: Vec<Disk>,
+    expected: String,
+}
+
+fn syncing(bytes: u64) -> Disk {
+    let disk = Disk::default();
+    disk.lock().syncs_bytes = Some(bytes);
+    disk
+}
+
+fn configure(node: ServerBuilder, protocol: Protocol) -> ServerBuilder {
+    let limits = || LogLimits {
+        retained_entries: 0,
+        ..LogLimits::default()
+    };
+    let node = node.node(|it| it.snapshot_every_entries(10));
+    let node = node.raft(move |it| it.limits(limits()));
+    let node = node.paxos(move |it| it.limits(limits()));
+    node.zab(move |it| it.limits(limits())).protocol(protocol)
+}
+
+impl Marked {
+    /// Founds the cluster, and writes until each node has a marker.
+    async fn found(cluster: MemoryCluster, protocol: Protocol, state_bytes: u64) -> Self {
+        let mut disks = Vec::new();
+        let started = cluster.start(|_, node| {
+            disks.push(syncing(state_bytes));
+            configure(node, protocol).start_durable(disks[disks.len() - 1].open())
+        });
+        let servers = soon(started).await.unwrap();
+        let mut marked = Self {
+            cluster,
+            protocol,
+            servers,
+            disks,
+            expected: "v1".into(),
+        };
+        marked
+            .compact(&Vec::from_iter(0..marked.servers.len()))
+            .await;
+        marked
+    }
+
+    async fn new(protocol: Protocol) -> Self {
+        Self::found(MemoryCluster::new(3), protocol, 100).await
+    }
+
+    /// Writes until these nodes have a marker beyond all present entries.
+    async fn compact(&mut self, nodes: &[usize]) {
+        let mut last = synod::LogIndex::START;
+        for node in nodes {
+            last = last.max(self.servers[*node].node().status().await.unwrap().last);
+        }
+        for node in nodes {
+            let server = &self.servers[*node];
+            let has_marker = async || {
+                submit(server, add("x")).await;
+                self.expected += " x";
+                let report = server.node().report().await.unwrap();
+                report.status.compacted > last && report.snapshot.size_bytes == Some(0)
+            };
+            eventually(has_marker).await;
+        }
+    }
+
+    async fn restart(&mut self, node: usize) {
+        let builder = configure(self.cluster.node(node as u64 + 1), self.protocol);
+        self.servers[node] = start(builder, &self.disks[node]).await;
+    }
+
+    async fn assert_agreement(&self) {
+        for (server, disk) in self.servers.iter().zip(&self.disks) {
+            server.ready(PATIENCE).await.unwrap();
+            assert_eq!(disk.lock().committed.rows.join(" "), self.expected);
+        }
+    }
+
+    fn count(&self, call: &str) -> usize {
+        self.disks.iter().map(|disk| disk.count(call)).sum()
+    }
+}
+
+fn format(tables: &Tables) -> u8 {
+    tables.records[&b"h"[..]][0]
+}
+
+#[tokio::test]
+async fn only_a_peer_that_is_behind_or_an_operator_causes_an_export() {
+    let run = async |protocol| {
+        let mut marked = Marked::new(protocol).await;
+        let absent = follower(&marked.servers);
+        marked.servers[absent].shutdown().await.unwrap();
+        let others = [(absent + 1) % 3, (absent + 2) % 3];
+        marked.compact(&others).await;
+        assert_eq!(marked.count("snapshot"), 0, "{protocol}");
+
+        marked.restart(absent).await;
+        marked.assert_agreement().await;
+        assert_eq!(marked.disks[absent].count("restored"), 1, "{protocol}");
+
+        // The next marker frees the space.
+        marked.compact(&[0, 1, 2]).await;
+        assert!(marked.servers[0].node().snapshot().await.unwrap().size > 0);
+    };
+    join_all(PROTOCOLS.map(run)).await;
+}
+
+#[tokio::test]
+async fn a_power_cut_of_all_nodes_loses_only_what_the_logs_have() {
+    let run = async |protocol| {
+        let mut marked = Marked::new(protocol).await;
+        // A sync that hangs does not let the log go.
+        marked.disks.iter().for_each(|disk| disk.hold("sync"));
+        for _ in 0..30 {
+            submit(&marked.servers[0], add("y")).await;
+            marked.expected += " y";
+        }
+        let mut synced = Vec::new();
+        for (server, disk) in marked.servers.iter().zip(&marked.disks) {
+            let status = server.node().status().await.unwrap();
+            assert!(status.last.since(status.compacted) >= 20, "{status:?}");
+            synced.push(disk.lock().synced.clone());
+        }
+        marked.disks.iter().for_each(|disk| disk.hold(""));
+        stop_all(&marked.servers).await;
+
+        for disk in &marked.disks {
+            let contents = &mut *disk.lock();
+            contents.committed = contents.synced.clone();
+        }
+        let started = marked.cluster.start(|id, node| {
+            configure(node, protocol).start_durable(marked.disks[id as usize - 1].open())
+        });
+        marked.servers = soon(started).await.unwrap();
+        marked.assert_agreement().await;
+        // The only copy of the state has a format that earlier releases refuse.
+        assert!(synced.iter().all(|it| format(it) == 3));
+    };
+    join_all(PROTOCOLS.map(run)).await;
+}
+
+#[tokio::test]
+async fn a_lost_or_outdated_database_heals_from_the_peers() {
+    let run = async |protocol, is_lost| {
+        let mut marked = Marked::new(protocol).await;
+        let outdated = marked.disks[2].lock().committed.clone();
+        marked.compact(&[2]).await;
+        marked.servers[2].shutdown().await.unwrap();
+        marked.disks[2].lock().committed = if is_lost { Tables::default() } else { outdated };
+
+        marked.restart(2).await;
+        marked.assert_agreement().await;
+        assert_eq!(rows(&marked.servers[2]).await, marked.expected);
+        marked.compact(&[2]).await;
+    };
+    join_all(PROTOCOLS.map(|it| join_all([run(it, true), run(it, false)]))).await;
+}
+
+#[tokio::test]
+async fn wrong_paths_of_all_databases_lose_nothing() {
+    let mut marked = Marked::new(Protocol::Raft).await;
+    stop_all(&marked.servers).await;
+    let right = std::mem::replace(&mut marked.disks, Vec::from([100; 3].map(syncing)));
+    for node in 0..3 {
+        marked.restart(node).await;
+    }
+    assert!(
+        marked.servers[0]
+            .ready(Duration::from_secs(3))
+            .await
+            .is_err()
+    );
+    stop_all(&marked.servers).await;
+    assert_eq!(marked.count("commit"), 0);
+
+    marked.disks = right;
+    for node in 0..3 {
+        marked.restart(node).await;
+    }
+    marked.assert_agreement().await;
+}
+
+#[tokio::test]
+async fn without_its_syncer_a_node_returns_to_whole_snapshots() {
+    let mut marked = Marked::new(Protocol::Raft).await;
+    marked.servers[0].shutdown().await.unwrap();
+    marked.disks[0].lock().syncs_bytes = None;
+    marked.disks[0].hold("export");
+    marked.restart(0).await;
+    marked.assert_agreement().await;
+    assert_eq!(format(&marked.disks[0].lock().committed), 3);
+    marked.disks[0].hold("");
+    eventually(async || format(&marked.disks[0].lock().committed) == 1).await;
+
+    stop_all(&marked.servers).await;
+    marked.disks[0].lock().committed = Tables::default();
+    marked.restart(0).await;
+    let rows = || marked.disks[0].lock().committed.rows.join(" ");
+    eventually(async || rows() == marked.expected).await;
+}
+
+#[tokio::test]
+async fn a_failed_sync_stops_the_node_and_compacts_nothing() {
+    let marked = Marked::new(Protocol::Raft).await;
+    let failing = follower(&marked.servers);
+    marked.disks[failing].lock().failing = "sync";
+    let write = async {
+        loop {
+            submit(&marked.servers[(failing + 1) % 3], add("x")).await;
+        }
+    };
+    tokio::select! {
+        stopped = soon(marked.servers[failing].stopped()) => assert_says(stopped, "sync fails"),
+        () = write => {}
+    }
+}
+
+#[tokio::test]
+async fn a_node_without_peers_and_one_with_a_witness_store_whole_snapshots() {
+    for size in [1, 3] {
+        let (cluster, disks) = (MemoryCluster::new(size), [100; 3].map(syncing));
+        let started = cluster.start(|id, node| {
+            let node = configure(node, Protocol::Raft).raft(move |it| it.witness(id == 3));
+            node.start_durable(disks[id as usize - 1].open())
+        });
+        let servers = soon(started).await.unwrap();
+        let last = servers[servers.len() - 1].node();
+        eventually(async || {
+            submit(&servers[0], add("x")).await;
+            last.status().await.unwrap().compacted.0 > 10
+        })
+        .await;
+        assert!(disks.iter().any(|disk| disk.count("snapshot") > 0));
+    }
+}
+
+#[tokio::test]
+async fn a_recovery_continues_from_the_database() {
+    let (root, cluster) = (tempfile::tempdir().unwrap(), MemoryCluster::named(2));
+    let survivor = || configure(cluster.node(1).data(root.path()), Protocol::Raft);
+    let disks = [100; 3].map(syncing);
+    let started = cluster.start(|id, node| {
+        let node = if id == 1 { survivor() } else { node };
+        node.start_durable(disks[id as usize - 1].open())
+    });
+    let servers = soon(started).await.unwrap();
+    for _ in 0..15 {
+        submit(&servers[0], add("x")).await;
+    }
+    wait_for(servers[0].node(), |it| it.compacted.0 > 5).await;
+    let expected = rows(&servers[0]).await;
+
+    servers[1].shutdown().await.unwrap();
+    cluster.wipe(2);
+    let emptied = tokio::spawn(cluster.node(2).start_durable(disks[2].open()));
+    let admin = cluster.client().build_admin().unwrap();
+    eventually(async || admin.recover(servers[0].node().node().0).await.is_ok()).await;
+    soon(servers[0].stopped()).await.unwrap();
+    assert_eq!(disks[0].count("snapshot"), 0);
+
+    let refused = survivor().start_durable(syncing(100).open()).await;
+    assert_says(refused.map(drop), "the database is missing or outdated");
+    let synced = disks[0].lock().synced.clone();
+    disks[0].lock().committed = synced;
+    let _server = start(survivor(), &disks[0]).await;
+    let emptied = soon(emptied).await.unwrap().unwrap();
+    assert_eq!(rows(&emptied).await, expected);
+}
+
+#[tokio::test]
+async fn no_restart_makes_a_node_read_a_large_database() {
+    let mut marked = Marked::found(MemoryCluster::new(3), Protocol::Raft, 1 << 30).await;
+    // The nodes forget that the digests of this fake are quick.
+    stop_all(&marked.servers).await;
+    let digests = marked.count("digest");
+    for node in 0..3 {
+        marked.restart(node).await;
+    }
+    for node in 0..3 {
+        submit(&marked.servers[node], add("z")).await;
+        marked.expected += " z";
+        marked.servers[node].shutdown().await.unwrap();
+        marked.restart(node).await;
+        marked.assert_agreement().await;
+    }
+    // With a small state, a leader compares when the commands have paused for half a second.
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    assert_eq!(marked.count("digest"), digests);
+    assert_eq!(marked.count("snapshot"), 0);
+}
+
+#[tokio::test]
+async fn a_direct_read_after_ready_is_linearizable() {
+    let run = async |protocol| {
+        let (cluster, disks) = (MemoryCluster::new(3), [(); 3].map(|()| Disk::default()));
+        let started = cluster.start(|id, node| {
+            let node = node.protocol(protocol);
+            let node = node.raft(|it| it.forward_proposals(false));
+            node.start_durable(disks[id as usize - 1].open())
+        });
+        let servers = soon(started).await.unwrap();
+        let client = cluster
+            .client()
+            .build::<Fake>()
+            .unwrap()
+            .with_timeout(PATIENCE);
+        client.submit(add("a")).await.unwrap();
+        let slow = follower(&servers);
+        let (server, disk) = (&servers[slow], &disks[slow]);
+        server.ready(PATIENCE).await.unwrap();
+        let direct = || disk.lock().committed.rows.join(" ");
+        let short = Duration::from_millis(300);
+
+        disk.hold("commit");
+        submit(
+            &servers[server.node().leader().unwrap().0 as usize - 1],
+            add("b"),
+        )
+        .await;
+        let level = synod::ReadLevel::Linearizable;
+        eventually(async || server.node().read_index(level).await.is_ok()).await;
+        assert_eq!(direct(), "v1 a", "an index alone is not enough");
+        assert!(server.ready(short).await.is_err());
+        disk.hold("");
+        server.ready(PATIENCE).await.unwrap();
+        assert_eq!(direct(), "v1 a b");
+
+        cluster.isolate(slow as u64 + 1);
+        assert!(server.ready(short).await.is_err(), "{protocol}");
+    };
+    join_all(PROTOCOLS.map(run)).await;
+}
