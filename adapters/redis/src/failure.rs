@@ -30,6 +30,8 @@ pub(crate) fn classify(address: &str, error: CommandError) -> ServerError {
         "EVICTS" => format!("maxmemory-policy ({detail}) must be noeviction, or a held lock can vanish: change it, use another server, or accept that by `LockSettings::allow_eviction`"),
         "FOREIGN" => format!("the key {detail:?} must be absent or in format 1 of synod-redis: choose another prefix, or upgrade this client"),
         "SHARED" => format!("another library holds the key {detail:?}, and cannot be told of a break: end its holder with the means of that library"),
+        "NOTIME" => format!("its scripts must be able to call TIME: its ACL must permit that command, or use another server ({detail})"),
+        _ if detail.starts_with("unknown command") && detail.contains("EVAL") => format!("it must run Lua scripts: enable EVAL and EVALSHA, or use another server ({text})"),
         "OOM" => "its memory has reached maxmemory, and refuses writes: raise maxmemory or delete data".to_owned(),
         "MISCONF" => "it cannot write to its disk, and refuses writes: see its log".to_owned(),
         "CROSSSLOT" => "it is in a Redis Cluster: use a redis+cluster:// URL, or a prefix with a hash tag such as {synod}:".to_owned(),

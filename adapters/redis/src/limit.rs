@@ -14,6 +14,7 @@ use crate::prefix;
 use crate::script::Script;
 
 static DECIDE: Script = Script::new(concat!(
+    include_str!("clock.lua"),
     include_str!("limit/meters.lua"),
     include_str!("limit/decide.lua")
 ));

@@ -1,4 +1,4 @@
-//! Assertions on the texts of errors and reports.
+//! Assertions on the texts of errors and reports, and excerpts of pages.
 
 use core::fmt::Debug;
 
@@ -26,4 +26,11 @@ pub fn assert_fails<T>(result: Result<T, impl ToString>, part: &str) {
 pub fn assert_debug(value: impl Debug, variant: &str, part: &str) {
     let text = format!("{value:?}");
     assert!(text.starts_with(variant) && text.contains(part), "{text}");
+}
+
+/// Returns the text of a page from the first `start` to the next `end`, without that end.
+#[track_caller]
+pub fn excerpt<'a>(page: &'a str, start: &str, end: &str) -> &'a str {
+    let rest = &page[page.find(start).expect(start)..];
+    rest.split_once(end).expect(end).0
 }

@@ -8,7 +8,6 @@
 -- WRITTEN has one while a mark remembers a step of the clock.
 
 local call, floor, max = redis.call, math.floor, math.max
-local time = call('TIME')
 local now = time[1] * 1000000 + time[2]
 
 -- Returns the quotient and the remainder of a * b / c. The product may exceed 2^53, beyond which Lua's numbers are not exact.

@@ -32,15 +32,15 @@ use crate::error::InvalidSetting;
 ///
 /// # Servers without `INFO`
 ///
-/// If scripts cannot call `INFO`, each client reports the incident `no_info` once, and these limits
-/// apply:
+/// If scripts cannot call `INFO`, or its answer lacks the `run_id` or the `role`, each client
+/// reports the incident `no_info` once. These limits then apply until that client restarts:
 ///
 /// - The client checks the eviction policy only once. If the client cannot call `INFO` either, you
 ///   must check the policy yourself.
 /// - Only the memory address identifies the server. A restart from a dump or a promotion starts no
 ///   quarantine if the address stays the same. The chance of that is about one in 500,000, unless
 ///   the system does not randomise addresses. `SCRIPT FLUSH` may start a needless quarantine.
-/// - A primary that is cut off stops only if you set `min-replicas-to-write` and
+/// - A primary that is cut off stops only if you set `min-replicas-to-write 1` and
 ///   `min-replicas-max-lag 2`.
 /// - If the system does not randomise addresses, a [`RedLock`] mistakes identical servers for one
 ///   server, and refuses them.

@@ -15,7 +15,7 @@
 --       2. max_ttl, which is the length of a quarantine, or 0
 --       3. whether the client allows eviction
 --       4. whether the client has had a reply from this address
---       5. the text that replaces INFO if scripts cannot call it, or else nothing
+--       5. the text that replaces INFO if scripts get no usable one, or else nothing
 --       6. the rule for replicas; see `check_replicas`. A '+' follows if the client's map of a
 --          Cluster has several shards
 --       7. the requests:  acquire         OWNER TTL MODE LABEL WAITING
@@ -50,7 +50,6 @@ if stored.err or not (since and checked and counter) then
   return redis.error_reply('FOREIGN ' .. server_key)
 end
 
-local time = call('TIME')
 local micros = time[1] * 1000000 + time[2]
 local now = (micros - micros % 1000) / 1000
 
@@ -110,18 +109,20 @@ end
 
 -- Starts a quarantine if the server may have lost a lease. Fails if it is unfit for locks.
 local function check()
-  local function info(section)
+  -- Some vendors answer without the fields that show a restart or a failover.
+  local function info(section, field)
     local text = has_info and redis.pcall('INFO', section) or ARGV[5]
-    return type(text) == 'string' and text or error('NOINFO in scripts', 0)
+    local is_usable = type(text) == 'string' and (not has_info or text:find(field or ''))
+    return is_usable and text or error('NOINFO in scripts', 0)
   end
-  local server = info('server')
-  local run_id = server:match('run_id:(%x+)')
+  local server = info('server', 'run_id:%x')
+  local run_id = has_info and server:match('run_id:(%x+)')
   -- A flush removes both names. A dump, a promoted replica and a slot that has migrated have the
   -- names of another process.
   local is_other = run_id and run_id ~= id or not run_id and process ~= stored[5]
   -- The reply names this server even if it is unfit.
   id = run_id or id
-  local replication, memory = info('replication'), info('memory')
+  local replication, memory = info('replication', 'role:%a'), info('memory')
   local policy = memory:match('maxmemory_policy:(%S+)') or 'noeviction'
   if replication:find('role:slave', 1, true) then
     error('READONLY replica', 0)

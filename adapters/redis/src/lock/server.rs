@@ -27,6 +27,7 @@ use crate::sync::guard;
 
 /// One script for all operations, so that a reload cannot let a release overtake its acquisition.
 static LOCK: Script = Script::new(concat!(
+    include_str!("../clock.lua"),
     include_str!("server.lua"),
     // Lua creates the inner functions at each call, so the short paths do not pay for them.
     "local function decide(key, queue_key, waiters_key, value, at)\n",
@@ -46,8 +47,9 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// The pause between attempts to subscribe.
 const RESUBSCRIBE: Duration = Duration::from_millis(500);
 
-const NO_INFO: &str = "scripts cannot call INFO, so a restart, a failover or an eviction may lose a \
-    lease without a quarantine: permit INFO, or see \"Managed servers\" in the README of synod-redis";
+const NO_INFO: &str = "scripts cannot call INFO, or it lacks the run_id or the role, so a restart, a \
+    failover or an eviction may lose a lease without a quarantine: permit INFO and restart this client, \
+    or see \"Managed servers\" in the README of synod-redis";
 
 const REPLICA_LEFT: &str = "a replica has left, and the primary still grants locks. If that replica was \
     promoted, stop this server, or a lock can have two holders: see \"Failovers\" in the README of synod-redis";
@@ -73,7 +75,7 @@ pub(super) struct Server {
 pub(super) struct Flags {
     is_subscribed: AtomicBool,
     has_replied: AtomicBool,
-    /// Whether scripts cannot call `INFO`, and the client has checked the eviction policy instead.
+    /// Whether scripts get no usable `INFO`, and the client has checked the eviction policy instead.
     lacks_info: AtomicBool,
     rest: Mutex<Rest>,
 }

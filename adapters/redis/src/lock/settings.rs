@@ -97,7 +97,8 @@ impl LockSettings {
     }
 
     /// Accepts any time-to-live, and uses a server at once after a restart. If the server has lost a lease, the lock can have
-    /// two holders. This suits development, and servers with `appendfsync always` and without failover.
+    /// two holders. This suits development, and servers with `appendonly yes`, `appendfsync always`
+    /// and no failover.
     pub const fn without_quarantine(mut self) -> Self {
         self.max_ttl = None;
         self

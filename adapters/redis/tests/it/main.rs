@@ -1,6 +1,7 @@
 //! Tests with real servers, which each test starts on free loopback ports.
 #![allow(clippy::unwrap_used, reason = "tests fail loudly")]
 
+mod advice;
 mod connections;
 mod failovers;
 mod faults;
@@ -21,6 +22,11 @@ use synod_testkit::trials::{self, Trial};
 
 fn main() -> ExitCode {
     let mut trials = synod_testkit::trials![trial;
+        advice::a_server_that_needs_no_quarantine_keeps_a_lock_through_a_kill,
+        advice::a_managed_primary_that_is_cut_off_refuses_locks,
+        advice::the_command_failover_leaves_one_primary_with_the_lease,
+        advice::a_holder_outlasts_a_rolling_restart_of_redlock,
+        advice::a_user_with_the_listed_rights_moves_from_another_library,
         connections::dropped_commands_keep_the_link,
         connections::clones_share_a_link_in_each_runtime_and_ask_for_the_password,
         connections::a_link_that_was_closed_while_idle_costs_no_command,
@@ -59,6 +65,8 @@ fn main() -> ExitCode {
         limits::a_connection_that_follows_no_redirection_is_named,
         limits::keys_stay_data_and_a_foreign_key_is_named,
         managed::each_loss_starts_a_quarantine_without_info,
+        managed::an_info_without_the_run_id_or_the_role_counts_as_none,
+        managed::a_server_that_forbids_time_or_scripts_is_unusable,
         managed::eviction_needs_a_setting_with_or_without_info_in_scripts,
         managed::servers_that_have_not_stored_their_run_id_are_not_duplicates,
         managed::a_quarantine_counts_from_the_start_of_an_unused_server,

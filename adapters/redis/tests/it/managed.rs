@@ -4,11 +4,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use synod_core::Clock;
+use synod_limit::Quota;
+use synod_limit::distributed::Outage;
 use synod_lock::backend::Backend as _;
 use synod_lock::{ServerError, TokioClock};
-use synod_redis::{CommandError, LockSettings, RedisLocks};
+use synod_redis::{CommandError, Connection, LockSettings, RedisLimits, RedisLocks};
 use synod_testkit::capture::Capture;
+use synod_testkit::texts::assert_debug;
 
+use crate::limits::limiter;
 use crate::process::Redis;
 use crate::support::{
     Direct, Filtered, LONG, backend, end_quarantine, owner, release, request, script, until, urls,
@@ -57,6 +61,69 @@ pub(crate) async fn each_loss_starts_a_quarantine_without_info() {
     promoted.refuses("is a replica").await;
     replica.run("REPLICAOF NO ONE");
     quarantine(&promoted).await;
+}
+
+/// Returns a connection that replaces a part of each script, as if the server behaved differently.
+fn altered(redis: &Redis, part: &'static str, new: String) -> impl Connection {
+    Filtered::new(redis, move |words| {
+        if let Some(source) = script(words)? {
+            assert!(source.contains(part), "the script lacks {part:?}");
+            *source = source.replace(part, &new);
+        }
+        Ok(())
+    })
+}
+
+pub(crate) async fn an_info_without_the_run_id_or_the_role_counts_as_none() {
+    let call = "redis.pcall('INFO', section)";
+    for field in ["run_id:", "role:"] {
+        let (mut redis, capture) = (Redis::start().await, Capture::start());
+        let hosted = |redis: &Redis| {
+            let connection = altered(redis, call, format!("{call}:gsub('{field}', '')"));
+            let settings = LockSettings::default().max_ttl(LONG);
+            RedisLocks::new(connection).with(settings).unwrap()
+        };
+        let server = Direct::of(hosted(&redis));
+        quarantine(&server).await;
+        assert_eq!(capture.count("kind=\"no_info\""), 1, "{field}");
+
+        let ended = hosted(&redis).end_quarantine(TokioClock::new()).await;
+        ended.unwrap();
+        redis.run("SAVE");
+        server.grant(owner(1, 0)).await;
+        redis.restart().await;
+        // The server may be the successor of a primary that was cut off.
+        assert_eq!(quarantine(&server).await, LONG.as_millis() + 3_000);
+    }
+}
+
+pub(crate) async fn a_server_that_forbids_time_or_scripts_is_unusable() {
+    // No script may call `MULTI`. Some vendors give the same answer for `TIME`.
+    for (conf, command, rule, cause) in [
+        ("rename-command TIME ''", "'TIME'", "call TIME", "nknown"),
+        ("", "'MULTI'", "call TIME", "not allowed from script"),
+        (
+            "user default on nopass ~* +@all -time",
+            "'TIME'",
+            "call TIME",
+            "ACL",
+        ),
+        ("rename-command EVAL ''", "'TIME'", "Lua scripts", "'EVAL'"),
+    ] {
+        let redis = Redis::configured(conf).await;
+        let connect = || altered(&redis, "'TIME'", command.into());
+        let lock = Direct::of(RedisLocks::new(connect()))
+            .take(owner(1, 0))
+            .await;
+        let limits = RedisLimits::new(connect());
+        let limiter = limiter(limits, Quota::per_second(1), Outage::Refuse);
+        let limit = limiter.check("ada").await;
+        for text in [rule, cause] {
+            assert_debug(&lock, "Err(Unusable", text);
+            assert_debug(&limit, "Err(Store(Unusable", text);
+        }
+        assert_eq!(redis.query::<u8>("DBSIZE"), 0);
+    }
 }
 
 /// Returns a server whose clients can call `INFO`, and whose scripts cannot. A busy one refuses

@@ -21,6 +21,8 @@ use crate::process::Redis;
 /// Longer than any test.
 pub(crate) const LONG: Duration = Duration::from_secs(600);
 
+pub(crate) const README: &str = include_str!("../../README.md");
+
 /// Starts a new deployment.
 pub(crate) async fn deploy<const N: usize>() -> [Redis; N] {
     let servers = join_all((0..N).map(|_| Redis::start())).await;
@@ -35,7 +37,7 @@ pub(crate) async fn end_quarantine(urls: &str) {
 
 /// Returns the blocks of the README that have this language.
 pub(crate) fn blocks(language: &str) -> Vec<&'static str> {
-    let parts = include_str!("../../README.md").split("```");
+    let parts = README.split("```");
     Vec::from_iter(parts.filter_map(|block| block.strip_prefix(language)))
 }
 
