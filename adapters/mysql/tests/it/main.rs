@@ -5,6 +5,7 @@
     reason = "tests fail loudly, and have one signature"
 )]
 
+mod advice;
 mod faults;
 mod recovery;
 mod setups;
@@ -51,6 +52,9 @@ fn main() -> ExitCode {
 
 fn both(servers: &Arc<Servers>) -> Vec<Trial> {
     synod_testkit::trials![|name, test| servers.trial(name, test);
+        advice::the_listed_rights_suffice_for_proofs_and_filters,
+        advice::old_receipts_are_removed_beside_a_prepared_branch,
+        advice::the_listed_rights_suffice_for_the_tables_of_an_outbox,
         faults::a_successor_takes_over_from_a_stopped_coordinator,
         faults::a_branch_without_changes_ends_at_a_takeover,
         faults::a_dropped_statement_is_killed_and_votes_no,
