@@ -13,6 +13,10 @@ pub(crate) const ROW_IS_LOCKED: &str =
 
 pub(crate) const OPEN_TRANSACTION: &str = "the connection is inside a transaction; use a Connector";
 
+const CROSSED: &str = "a pooler in transaction mode may have mixed up the statements of two clients: \
+    keep the driver's cache of statements on, and set max_prepared_statements in PgBouncer 1.21 or later; \
+    or use session mode, or a Connector and plain transactions of tokio-postgres";
+
 /// The remedies that depend on the tables of a statement.
 pub(crate) struct Advice {
     pub(crate) missing: &'static str,
@@ -81,6 +85,20 @@ impl SqlError {
         }
     }
 
+    /// Returns the error for an answer. `routine` is its source in the server, which an error of the
+    /// pooler itself lacks.
+    #[cfg(any(feature = "sqlx", feature = "tokio-postgres"))]
+    pub(crate) fn answer(code: &str, message: &str, routine: Option<&str>) -> Self {
+        // The parameters do not fit the statement. That has no `remedy`, because callers should
+        // retry: the next attempt may stay in one session.
+        let message = match (code, routine) {
+            ("08P01" | "22P03", Some(_)) => format!("{message}; {CROSSED}"),
+            _ => message.into(),
+        };
+        let code = code.into();
+        Self::Server { code, message }
+    }
+
     /// Returns the text of the error, with the remedy for the caller's tables.
     pub(crate) fn explain(&self, advice: &Advice) -> String {
         match self {
@@ -146,7 +164,7 @@ fn remedy(code: &str, advice: &Advice) -> Option<&'static str> {
         IN_TRANSACTION => OPEN_TRANSACTION,
         "28000" | "28P01" => "correct the user, the password or pg_hba.conf",
         "3D000" => "create the database, or correct its name",
-        "26000" | "42P05" => "use unnamed statements with a pooler in transaction mode",
+        "26000" | "42P05" => CROSSED,
         _ => return None,
     })
 }

@@ -33,6 +33,8 @@ mod path;
 mod primary;
 #[cfg(feature = "commit")]
 pub mod saga;
+#[cfg(any(feature = "sqlx", feature = "tokio-postgres"))]
+mod signature;
 mod sql;
 #[cfg(feature = "sqlx")]
 mod sqlx;

@@ -13,6 +13,10 @@ use crate::error::SqlError;
 #[async_trait]
 pub trait Database: Send + Sync + 'static {
     /// Executes one statement, and returns after its commit. Calls run concurrently and may be dropped. Never repeat a statement.
+    ///
+    /// Behind a pooler in transaction mode, send the text and the parameters in one round trip, or
+    /// pass them on to a type for which this crate implements the trait. Otherwise the parameters
+    /// can run the statement of another client.
     async fn fetch(&self, sql: &str, params: &[Param<'_>]) -> Result<Rows, SqlError>;
 
     /// Returns the payloads of the notifications on a channel, across reconnections. Some may be lost. Default: `None`, and

@@ -1,7 +1,7 @@
 //! Pools and transactions of sqlx.
 
 use ::sqlx::pool::PoolConnection;
-use ::sqlx::postgres::PgListener;
+use ::sqlx::postgres::{PgDatabaseError, PgListener};
 use ::sqlx::{Acquire as _, AssertSqlSafe, Connection as _, Error, PgConnection, PgPool, Postgres};
 use async_trait::async_trait;
 use futures::lock::Mutex;
@@ -13,11 +13,12 @@ use tokio::sync::watch;
 
 use crate::error::SqlError;
 use crate::fence::FenceError;
+use crate::signature::{Digit, signature};
 use crate::sql::{Database, Param, Rows, Transaction};
 
 /// Locks, ids and XA open a connection of their own, with the options and callbacks of the pool.
-/// Statements are cached as all others of the pool are, so a pooler must support that. On tokio, each listener opens one more
-/// connection outside of the pool. On other runtimes, callers poll.
+/// On tokio, each listener opens one more connection outside of the pool. On other runtimes, callers
+/// poll. A pooler in transaction mode [needs the cache of statements](crate#poolers).
 #[async_trait]
 impl Database for PgPool {
     async fn fetch(&self, sql: &str, params: &[Param<'_>]) -> Result<Rows, SqlError> {
@@ -101,11 +102,10 @@ impl Transaction for &mut PgConnection {
 impl From<Error> for SqlError {
     fn from(error: Error) -> Self {
         let answer = error.as_database_error();
+        let details = answer.and_then(|answer| answer.try_downcast_ref());
+        let routine = details.and_then(PgDatabaseError::routine);
         match answer.and_then(|answer| Some((answer.code()?, answer.message()))) {
-            Some((code, message)) => Self::Server {
-                code: code.into(),
-                message: message.into(),
-            },
+            Some((code, message)) => Self::answer(&code, message, routine),
             None => Self::Unknown(error.to_string()),
         }
     }
@@ -144,6 +144,14 @@ async fn fetch(
             Param::Bigint(number) => query.bind(number),
             Param::Bytea(bytes) => query.bind(bytes),
             Param::Text(text) => query.bind(text),
+        };
+    }
+    for digit in signature(sql) {
+        query = match digit {
+            Digit::Boolean => query.bind(false),
+            Digit::Smallint => query.bind(0_i16),
+            Digit::Integer => query.bind(0_i32),
+            Digit::Bigint => query.bind(0_i64),
         };
     }
     Ok(query.fetch_all(connection).await?)

@@ -5,7 +5,7 @@ use alloc::collections::BTreeMap;
 use async_trait::async_trait;
 use tokio_postgres::{Client, Statement};
 
-use crate::client::typed;
+use crate::client::signed;
 use crate::error::SqlError;
 use crate::sql::{Param, Rows, Transaction};
 
@@ -13,7 +13,7 @@ use crate::sql::{Param, Rows, Transaction};
 /// unlike sqlx, keeps none, so the server plans each call that gets a plain `&tx`.
 ///
 /// Keep one beside each `Client`: on another connection one call fails, and the next prepares
-/// again. A pooler must support prepared statements.
+/// again. A pooler in transaction mode must track prepared statements, or calls fail.
 #[derive(Debug, Default)]
 pub struct Statements(BTreeMap<String, Statement>);
 
@@ -30,7 +30,7 @@ struct Preparing<'a, 'b>(&'a mut Statements, &'b Client);
 impl Transaction for Preparing<'_, '_> {
     async fn fetch(&mut self, sql: &str, params: &[Param<'_>]) -> Result<Rows, SqlError> {
         let Self(Statements(prepared), client) = self;
-        let (values, types): (Vec<_>, Vec<_>) = params.iter().map(typed).unzip();
+        let (values, types): (Vec<_>, Vec<_>) = signed(sql, params).unzip();
         if !prepared.contains_key(sql) {
             prepared.insert(sql.into(), client.prepare_typed(sql, &types).await?);
         }

@@ -5,6 +5,7 @@
     reason = "all tests have one signature"
 )]
 
+mod advice;
 mod cache;
 mod connector;
 mod faults;
@@ -33,6 +34,10 @@ const RESET: &str =
 fn main() -> ExitCode {
     let pool = Arc::default();
     let trials = synod_testkit::trials![|name, test| trial(name, Arc::clone(&pool), test);
+        advice::the_listed_rights_suffice_if_execute_is_revoked,
+        advice::a_restored_dump_and_another_table_give_greater_tokens,
+        advice::a_logical_subscriber_continues_locks_and_messages,
+        advice::sql_resolves_the_dead_letters_of_one_reason,
         cache::the_log_has_each_committed_key_once,
         cache::the_log_keeps_its_last_keys,
         cache::a_crash_and_each_writer_that_survives_it_give_the_log_a_new_id,
@@ -52,6 +57,10 @@ fn main() -> ExitCode {
         pooler::callers_share_a_check_and_a_schema_needs_none,
         pooler::clients_that_all_lose_their_path_keep_their_tables,
         pooler::a_path_that_decides_nothing_is_not_refused,
+        pooler::crossing::a_request_gets_no_lock_from_another_table,
+        pooler::crossing::no_statement_runs_with_the_values_of_another,
+        pooler::crossing::a_fence_is_not_checked_by_a_namesake,
+        pooler::crossing::sqlx_works_with_the_advised_settings,
         faults::holders_exclude_each_other_through_kills_and_pauses,
         faults::a_grant_survives_a_kill_without_synchronous_commit,
         faults::tokens_grow_again_after_a_restore,
@@ -148,11 +157,13 @@ fn main() -> ExitCode {
         upgrade::a_write_with_an_earlier_snapshot_exports_nothing,
         upgrade::old_clients_see_and_share_the_leases_of_new_ones,
         upgrade::old_tables_and_grants_work_with_one_report,
+        upgrade::tokens_grow_after_the_rows_of_old_clients_are_deleted,
         xa_log::the_table_conforms_under_any_name,
         xa_log::writers_on_both_tables_share_one_record_through_the_migration,
         xa_log::the_copy_has_the_rows_that_are_later_than_its_snapshot,
         xa_log::managers_on_both_tables_share_one_log,
         xa_log::after_data_loss_leaves_logs_and_permits_new_ones,
+        xa_log::the_statements_for_operators_delete_only_their_rows,
         xa::faults::a_dropped_statement_is_cancelled_and_votes_no,
         xa::faults::a_drop_at_any_await_leaves_all_or_nothing,
         xa::faults::an_interrupted_commit_is_unknown,

@@ -1,5 +1,7 @@
 //! PgBouncer in transaction mode.
 
+pub(crate) mod crossing;
+
 use std::fs;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
@@ -229,6 +231,8 @@ pub(crate) async fn a_role_that_cannot_mark_reports_the_statement(server: &mut T
     execute(server, statement).await;
     let refusal = store(&direct).read("id/a").await;
     assert_fails(refusal, &uses("public.synod_locks"));
+    execute(server, "COMMENT ON TABLE public.synod_locks IS NULL").await;
+    store(&direct).read("id/a").await.unwrap();
     execute(server, "DROP SCHEMA app CASCADE").await;
 }
 

@@ -49,7 +49,7 @@ pub(crate) fn released_rules() -> String {
         + &routine("PROCEDURE public.synod_locks")
 }
 
-fn lock_server(backend: impl Backend) -> Arc<dyn LockServer> {
+pub(crate) fn lock_server(backend: impl Backend) -> Arc<dyn LockServer> {
     let clock: Arc<dyn Clock> = Arc::new(TokioClock::new());
     backend.into_servers(&clock).remove(0)
 }
@@ -62,7 +62,7 @@ const fn owner(number: u64) -> Owner {
     }
 }
 
-fn acquire(name: &str, number: u64, ttl: Duration) -> Request {
+pub(crate) fn acquire(name: &str, number: u64, ttl: Duration) -> Request {
     let terms = Terms {
         mode: Mode::Exclusive,
         ttl,
@@ -373,9 +373,7 @@ pub(crate) async fn rows_of_free_locks_and_dead_holders_are_deleted(server: &mut
     .await;
     assert_eq!(count(&db, "synod_locks_leases").await, 1);
 
-    let readme = include_str!("../../README.md");
-    let query = &readme[readme.find("SELECT encode(name").unwrap()..];
-    let query = query.split_once(';').unwrap().0;
+    let query = excerpt(include_str!("../../README.md"), "SELECT encode(name", ";");
     let shown = format!("({query}) AS shown WHERE lock = 'held' AND token > 0 AND expires > now()");
     assert_eq!(count(&db, &shown).await, 1);
 }

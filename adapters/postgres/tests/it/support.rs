@@ -12,13 +12,15 @@ pub(crate) use synod_postgres::{
     Connector, Database, FenceError, FenceExt as _, LockTables, PostgresLocks, PostgresXa,
     SqlError, TestServer,
 };
-pub(crate) use synod_testkit::texts::{assert_debug, assert_fails, assert_says};
+pub(crate) use synod_testkit::texts::{assert_debug, assert_fails, assert_says, excerpt};
 pub(crate) use synod_testkit::{capture::Capture, trials::until};
 pub(crate) use tokio::time::{sleep, timeout};
 pub(crate) use tokio_postgres::{Client, Config, NoTls};
 
 /// Longer than any test may take.
 pub(crate) const LONG: Duration = Duration::from_secs(3600);
+
+pub(crate) const CHANGELOG: &str = include_str!("../../CHANGELOG.md");
 
 /// Makes the queue of `NOTIFY` look full to one session. The real one has 8 GB.
 pub(crate) const FULL_QUEUE: &str = "SET search_path = public, pg_catalog;
@@ -30,6 +32,14 @@ pub(crate) fn program(name: &str) -> Option<PathBuf> {
         .chain(["/usr/sbin".into(), TestServer::programs().ok()?])
         .map(|directory| directory.join(name))
         .find(|path| path.is_file())
+}
+
+/// Runs a client program of PostgreSQL, such as `pg_dump`, on the server.
+pub(crate) fn run_tool(server: &TestServer, name: &str, arguments: &str) {
+    let mut command = server.command(program(name).unwrap());
+    command.args(arguments.split(' '));
+    let output = command.args(["-d", &server.url()]).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
 }
 
 pub(crate) fn config(server: &TestServer) -> Config {

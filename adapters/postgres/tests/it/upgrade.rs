@@ -207,3 +207,20 @@ pub(crate) async fn a_client_that_precedes_its_tables_uses_the_procedure(server:
     let _held = early.acquire("a", LONG).await.unwrap();
     assert_eq!(records(&connect(server).await).await, 0);
 }
+
+pub(crate) async fn tokens_grow_after_the_rows_of_old_clients_are_deleted(server: &mut TestServer) {
+    let delete = excerpt(CHANGELOG, "DELETE FROM synod_locks WHERE value", ";");
+    let db = connect(server).await;
+    let [old, new] = old_and_new(server);
+    let _held = old.acquire("held", LONG).await.unwrap();
+    let mut last = Token(0);
+    for locks in [&old, &old, &new] {
+        let held = locks.try_acquire("a", LONG).await.unwrap();
+        assert!(held.fence().token() > last);
+        last = held.fence().token();
+        held.release().await.unwrap();
+        db.run(delete).await;
+        assert_eq!(records(&db).await, 1);
+    }
+    assert_debug(new.try_acquire("held", LONG).await, "Err(Held", "");
+}

@@ -159,3 +159,29 @@ pub(crate) async fn after_data_loss_leaves_logs_and_permits_new_ones(server: &mu
     execute(server, "DROP TABLE synod_xa_log").await;
     assert_eq!(seats(manager(server, "bank", log()).await).await, 1);
 }
+
+pub(crate) async fn the_statements_for_operators_delete_only_their_rows(server: &mut TestServer) {
+    let old = || store(&config(server));
+    let role = config(server).options("-c role=manager").clone();
+    let new = || XaLogTable::default().store(connector_to(&role));
+    let others = ["eu-orders", "eu_orders2"];
+    for name in others.into_iter().chain(["eu_orders"]) {
+        manager(server, name, old()).await.unwrap();
+    }
+    let grant = "CREATE ROLE manager; GRANT SELECT, INSERT, UPDATE ON synod_xa_log TO manager";
+    execute(server, &(XaLogTable::default().schema() + grant)).await;
+
+    // A lost log is replaced while its copy exists. In a pattern, `_` would match any character.
+    let page = include_str!("../../../../docs/using/xa.md");
+    let delete = excerpt(page, "DELETE FROM synod_xa_log", "`").replace("orders", "eu_orders");
+    execute(server, &delete).await;
+    execute(server, &delete.replace("synod_xa_log", "synod_locks")).await;
+    assert_eq!(seats(manager(server, "eu_orders", new()).await).await, 1);
+
+    let end_copy = excerpt(CHANGELOG, "DELETE FROM synod_locks WHERE name IN", "`");
+    execute(server, end_copy).await;
+    for name in others {
+        assert_fails(manager(server, name, old()).await, "XaLogTable");
+        assert_eq!(seats(manager(server, name, new()).await).await, 2, "{name}");
+    }
+}

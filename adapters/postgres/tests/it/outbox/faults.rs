@@ -75,12 +75,6 @@ pub(crate) async fn a_restored_dump_repeats_ids_only_for_the_same_messages(
     server: &mut TestServer,
 ) {
     let (mut db, store) = install(server).await;
-    let run = |name, arguments: &str| {
-        let mut command = server.command(program(name).unwrap());
-        command.args(arguments.split(' '));
-        let output = command.args(["-d", &server.url()]).output().unwrap();
-        assert!(output.status.success(), "{output:?}");
-    };
     // The consumer's inbox is not restored.
     let remote = inbox().table("consumer.inbox").unwrap();
     let schema = format!("CREATE SCHEMA consumer; {}", remote.schema());
@@ -98,13 +92,13 @@ pub(crate) async fn a_restored_dump_repeats_ids_only_for_the_same_messages(
     add(&mut db, "a", "queued").await;
     store.exchange(&request(Vec::new(), 0)).await.unwrap();
     add(&mut db, "a", "added").await;
-    run("pg_dump", "-Fc --no-sync -n public -f dump");
+    run_tool(server, "pg_dump", "-Fc --no-sync -n public -f dump");
     add(&mut db, "a", "lost").await;
     let before = drain(&store).await;
     assert_eq!(consume(&before).await, [Arrival::First; 3]);
 
     db.run("DROP SCHEMA public CASCADE").await;
-    run("pg_restore", "--single-transaction dump");
+    run_tool(server, "pg_restore", "--single-transaction dump");
     add(&mut db, "a", "new").await;
     let position_of_lost = "synod_outbox WHERE position = 3 AND payload = 'new'";
     assert_eq!(count(&db, position_of_lost).await, 1);

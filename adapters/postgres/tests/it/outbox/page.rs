@@ -48,7 +48,11 @@ async fn main() -> Result<(), Box<dyn Error>> {
 }
 
 pub(crate) async fn the_program_runs_on_an_empty_database(server: &mut synod_postgres::TestServer) {
-    order_and_bill(&server.url()).await.unwrap();
+    run_at(&server.url(), server).await;
+}
+
+pub(crate) async fn run_at(url: &str, server: &synod_postgres::TestServer) {
+    order_and_bill(url).await.unwrap();
     let db = crate::support::connect(server).await;
     assert_eq!(crate::support::count(&db, "invoices").await, 1);
 }

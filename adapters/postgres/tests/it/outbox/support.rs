@@ -60,7 +60,7 @@ pub(crate) async fn drain(store: &impl OutboxStore) -> Vec<Message> {
 }
 
 /// Claims the only due key, and reports a failure. Returns that report.
-pub(super) async fn fail(store: &impl OutboxStore, reason: &str, verdict: Verdict) -> Request {
+pub(crate) async fn fail(store: &impl OutboxStore, reason: &str, verdict: Verdict) -> Request {
     let first = request(Vec::new(), 1);
     let settlement = Settlement {
         key: store.exchange(&first).await.unwrap().claims.remove(0).key,

@@ -99,7 +99,11 @@ async fn main() -> Result<(), Box<dyn Error>> {
 }
 
 pub(crate) async fn the_program_runs_on_an_empty_database(server: &mut synod_postgres::TestServer) {
-    sell(&server.url()).await.unwrap();
+    run_at(&server.url(), server).await;
+}
+
+pub(crate) async fn run_at(url: &str, server: &synod_postgres::TestServer) {
+    sell(url).await.unwrap();
     let db = crate::support::connect(server).await;
     let rows = "shop, synod_outbox WHERE (books, credit) = (4, 10)";
     assert_eq!(crate::support::count(&db, rows).await, 1);
