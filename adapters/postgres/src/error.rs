@@ -85,8 +85,8 @@ impl SqlError {
         }
     }
 
-    /// Returns the error for an answer. `routine` is its source in the server, which an error of the
-    /// pooler itself lacks.
+    /// Returns the error for an answer. `routine` is its source in the server, which an error of
+    /// the pooler itself lacks.
     #[cfg(any(feature = "sqlx", feature = "tokio-postgres"))]
     pub(crate) fn answer(code: &str, message: &str, routine: Option<&str>) -> Self {
         // The parameters do not fit the statement. That has no `remedy`, because callers should

@@ -17,8 +17,8 @@ use crate::signature::{Digit, signature};
 use crate::sql::{Database, Param, Rows, Transaction};
 
 /// Locks, ids and XA open a connection of their own, with the options and callbacks of the pool.
-/// On tokio, each listener opens one more connection outside of the pool. On other runtimes, callers
-/// poll. A pooler in transaction mode [needs the cache of statements](crate#poolers).
+/// On tokio, each listener opens one more connection outside of the pool. On other runtimes,
+/// callers poll. A pooler in transaction mode [needs the cache of statements](crate#poolers).
 #[async_trait]
 impl Database for PgPool {
     async fn fetch(&self, sql: &str, params: &[Param<'_>]) -> Result<Rows, SqlError> {

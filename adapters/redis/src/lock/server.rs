@@ -75,7 +75,7 @@ pub(super) struct Server {
 pub(super) struct Flags {
     is_subscribed: AtomicBool,
     has_replied: AtomicBool,
-    /// Whether scripts get no usable `INFO`, and the client has checked the eviction policy instead.
+    /// Whether scripts get no usable `INFO`, and the client has itself checked the eviction policy.
     lacks_info: AtomicBool,
     rest: Mutex<Rest>,
 }
