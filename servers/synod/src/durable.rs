@@ -130,6 +130,13 @@ pub trait Durable: Api + Send {
     fn restore(&mut self, snapshot: &mut dyn Read) -> Result<()>;
 
     /// Freezes the data as [`snapshot`](Self::snapshot) does, for bytes that are equal on all correct replicas. The nodes
-    /// compare a hash of them. Return the snapshot if its order is fixed, or write a hash that you keep up to date.
+    /// compare a hash of them. Read all the data, so that a comparison finds its damage.
     fn digest(&self) -> Result<Export>;
+
+    /// Returns the bytes that [`digest`](Self::digest) would write, if you keep them up to date, as a
+    /// sum of the hashes of all rows. The nodes then call `digest` only once a day, and for
+    /// [`Admin::verify`](crate::Admin::verify). Return `None` always or never. Default: `None`.
+    fn quick_digest(&self) -> Result<Option<Vec<u8>>> {
+        Ok(None)
+    }
 }

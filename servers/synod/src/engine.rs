@@ -290,6 +290,11 @@ impl Engine {
                 let due = self.shared.lock().records.take_timer(self.sessions.clock());
                 due.map_or(Ok(()), |command| self.run(index, &command).map(drop))
             }
+            Control::ReadAll => {
+                let own = &mut self.shared.lock().comparisons;
+                (own.read_all, own.must_read) = (index, !self.shared.is_replaying());
+                Ok(())
+            }
             Control::Compare => self.compare(index, None),
             Control::CompareWithout(spared) => self.compare(index, Some(spared)),
             Control::Checkpoint(found, version) => self.check_replay(index, found, version),

@@ -13,7 +13,8 @@
 //!
 //! - The module [`manual`] has the guide and all other pages of the manual.
 //! - Implement [`Replicated`] for your state. [`encoding`] says how its types may change.
-//! - [`durable`] is for a state in a database, and [`test`](mod@test) for clusters in tests.
+//! - [`tables`] is for a state that is larger than memory, and [`durable`] for a database of your own.
+//! - [`test`](mod@test) has clusters for tests.
 //! - [`Server::named`] starts a node, and [`ClientBuilder`] connects a [`Client`] to a cluster.
 //! - [`Admin`] changes the members and takes backups.
 //! - [`ServerBuilder::service`] adds [`lock`]s, [`limit`]s and a [`store`] for ids to the same cluster.
@@ -37,7 +38,8 @@
 // - `admin` repeats changes, transfers and backups at each new leader.
 // - `server` has the builder, the phases of the start, the driver of that machine, the requests
 //   between peers, the recovery and the tasks.
-// - `test` is built on the server, and so are the clusters of one service in `limit` and `lock`.
+// - `test` and `tables` are built on the server, and so are the clusters of one service in `limit`
+//   and `lock`.
 
 #[cfg(not(any(feature = "tokio", feature = "smol")))]
 compile_error!("synod needs a runtime: enable its feature `tokio` or `smol`");
@@ -77,6 +79,8 @@ mod status;
 #[cfg(feature = "store")]
 pub mod store;
 mod system;
+#[cfg(feature = "tables")]
+pub mod tables;
 pub mod test;
 #[cfg(feature = "tls")]
 mod tls;

@@ -150,7 +150,7 @@ impl Operations {
             Operation::Recover => self.recover(None).await,
             Operation::RecoverThrough(last) => self.recover(Some(last)).await,
             Operation::Verify(after) => {
-                let found = self.readiness.engine.comparison_after(after);
+                let found = self.readiness.engine.verification_after(after);
                 Ok(match timeout(&self.runtime, ATTEMPT, found).await {
                     Ok(Some(found)) => Response::Verified(Box::new(found)),
                     Ok(None) | Err(_) => Response::Unfinished("the comparison is under way".into()),

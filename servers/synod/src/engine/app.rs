@@ -75,6 +75,11 @@ pub(crate) trait App: Send {
     /// Returns bytes that are equal on all correct replicas, if the state has such.
     fn comparable_bytes(&self, warn: Warn) -> Result<Option<Chunks>>;
 
+    /// Returns the same bytes, if that needs no pass over the state.
+    fn quick_digest(&self) -> Result<Option<Vec<u8>>> {
+        Ok(None)
+    }
+
     /// Returns whether the state has such bytes. The server asks before the first command.
     fn is_comparable(&self) -> bool {
         true
@@ -225,5 +230,9 @@ impl<D: Durable> App for OnDisk<D> {
 
     fn comparable_bytes(&self, _: Warn) -> Result<Option<Chunks>> {
         Ok(Some(chunks_of(self.0.digest()?)?))
+    }
+
+    fn quick_digest(&self) -> Result<Option<Vec<u8>>> {
+        self.0.quick_digest()
     }
 }

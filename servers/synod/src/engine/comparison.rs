@@ -131,7 +131,11 @@ impl Engine {
         });
         let freeze = || -> durable::Result<_> {
             let services = lock(&self.shared.services).checkpoint()?;
-            Ok((services, self.app.comparable_bytes(warn)?))
+            let must_read = std::mem::take(&mut self.shared.lock().comparisons.must_read);
+            Ok(match self.app.quick_digest()?.filter(|_| !must_read) {
+                Some(digest) => (services, Some(Bytes::from(digest).into())),
+                None => (services, self.app.comparable_bytes(warn)?),
+            })
         };
         let (services, data) = self.shared.freezing(Freeze::Digest, freeze)?;
         let data = data.ok_or("its state machine has no `comparable_bytes`")?;

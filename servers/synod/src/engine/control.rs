@@ -41,6 +41,8 @@ pub(crate) enum Control {
     CompareWithout(NodeId),
     /// Tells the built-in services that this cluster was restored or recovered, in format 1.
     Restored(Restore),
+    /// Lets the next comparison read all data, also of a state that has a quick digest.
+    ReadAll,
 }
 
 /// The transfer of a state from a donor to a receiver.
@@ -84,6 +86,7 @@ synod_core::codec! {
         6 => Origin(origin),
         7 => CompareWithout(spared),
         8 => Restored(restore),
+        9 => ReadAll,
     };
 }
 

@@ -95,7 +95,8 @@ impl Shared {
 
     /// Returns whether only the regular comparisons and those of an operator take place.
     pub(crate) fn spares_digests(&self) -> bool {
-        self.is_large() && !self.lock().comparisons.is_quick
+        let own = &self.lock().comparisons;
+        self.is_large() && !own.is_quick && !own.has_quick_digest
     }
 
     /// Passes on the chunks of a snapshot, and takes note of its size at the end.
@@ -118,6 +119,9 @@ impl Engine {
     pub(super) fn open_database(&self, has_format: bool) -> Result<()> {
         let (database, syncer) = (&self.shared.database, self.app.syncer()?);
         let has_syncer = syncer.is_some();
+        // It may fail at a table that `upgrade` has not made yet.
+        let has_quick_digest = !matches!(contained(|| self.app.quick_digest()), Ok(None));
+        self.shared.lock().comparisons.has_quick_digest = has_quick_digest;
         *lock(&database.syncer) = syncer;
         database.has_syncer.store(has_syncer, Relaxed);
         database.has_format.store(has_format, Relaxed);
@@ -135,7 +139,7 @@ impl Engine {
     pub(crate) fn database(&self, snapshot_bytes: u64) -> Option<Box<dyn synod_node::Database>> {
         let shared = &self.shared;
         let bytes = snapshot_bytes.max(shared.database.bytes.fetch_max(snapshot_bytes, Relaxed));
-        if shared.is_large() {
+        if shared.spares_digests() {
             let own = &mut shared.lock().comparisons;
             own.cost = Duration::from_micros(bytes / BYTES_PER_MICROSECOND);
             own.asked = self.stored;

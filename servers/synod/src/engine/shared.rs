@@ -86,6 +86,13 @@ pub(crate) struct Comparisons {
     pub(crate) cost: Duration,
     /// Whether that digest was quick although the state was large.
     pub(crate) is_quick: bool,
+    /// Whether the application has a quick digest, and reads all data only after `ReadAll`.
+    pub(crate) has_quick_digest: bool,
+    /// The last such entry, and whether this node has yet to read its data for it.
+    pub(crate) read_all: LogIndex,
+    pub(super) must_read: bool,
+    /// The entry after which an operator wants all data to be read.
+    pub(crate) wants_all: Option<LogIndex>,
     /// Whether the state is rebuilt from a snapshot or the log, and not taken from a database.
     pub(super) is_rebuilt: bool,
     /// Whether this node asks for comparisons in order to leave checkpoints in the log.
@@ -267,6 +274,17 @@ impl Shared {
             (latest.index > index && latest.spared().is_none()).then(|| latest.clone())
         };
         self.wait(found).await
+    }
+
+    /// Does the same for a comparison that has read all data.
+    pub(crate) async fn verification_after(&self, mut index: LogIndex) -> Option<Verification> {
+        if self.lock().comparisons.has_quick_digest {
+            self.change(|state| state.comparisons.wants_all = Some(index));
+            let read =
+                |state: &mut State| Some(state.comparisons.read_all).filter(|it| *it > index);
+            index = self.wait(read).await?;
+        }
+        self.comparison_after(index).await
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, State> {

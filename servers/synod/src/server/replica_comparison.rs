@@ -20,8 +20,8 @@ use super::replica_repair;
 use super::replica_requests::{Members, compare, compare_without};
 use crate::durable;
 use crate::endpoint::Endpoint;
-use crate::engine::{Options, QUICK, State, contained, hash};
-use crate::runtime::lock;
+use crate::engine::{Control, Options, QUICK, State, contained, hash};
+use crate::runtime::{fresh_seed, lock};
 use crate::verification::Verification;
 
 /// The least ratio of the pause between two regular comparisons to the time for a digest.
@@ -30,8 +30,8 @@ const REST: u32 = 200;
 /// The time without a command after which the leader compares early.
 const QUIET: Duration = Duration::from_millis(500);
 
-/// The time after which databases that are their own snapshots are compared without a change. Nothing
-/// else would find their damage.
+/// The time after which databases are read again. Nothing else would find the damage of one that is
+/// its own snapshot, or has a quick digest.
 const UNREAD: Duration = Duration::from_hours(24);
 
 /// Does the work for comparisons and repairs until the node ends.
@@ -40,6 +40,7 @@ pub(super) async fn run(members: Members<'_>, options: &Options, observer: &Obse
         use_frozen_states(members),
         schedule(members, options.verify_every),
         record_early(members.endpoint),
+        read_all(members.endpoint, options.verify_every.is_some()),
         replica_repair::hand_over(members.endpoint),
         replica_repair::run(members, options.divergence, observer),
     );
@@ -109,13 +110,43 @@ async fn record_early(endpoint: &Endpoint) {
     }
 }
 
+/// Lets a comparison read all data when an operator asks, and once a day while this node leads.
+async fn read_all(endpoint: &Endpoint, is_regular: bool) -> Option<()> {
+    let (gate, engine) = (&endpoint.gate, &endpoint.gate.engine);
+    let has_quick_digest = engine.lock().comparisons.has_quick_digest;
+    // With a fixed first pause, nodes that restart daily would never be read.
+    let mut due = endpoint.runtime.now() + Duration::from_secs(fresh_seed() % UNREAD.as_secs());
+    while has_quick_digest || engine.database.has_syncer() {
+        let wanted = engine.wait(
+            |State {
+                 comparisons: own, ..
+             }| { own.wants_all.take().filter(|it| *it >= own.read_all) },
+        );
+        let pause = due.since(endpoint.runtime.now());
+        if let Ok(wanted) = timeout(&endpoint.runtime, pause, wanted).await {
+            wanted?;
+        } else {
+            due = endpoint.runtime.now() + UNREAD;
+            if !is_regular || endpoint.node.leader() != Some(endpoint.node.node()) {
+                continue;
+            }
+        }
+        // The first entry with a time must be the one that sets the version.
+        if gate.raise().await.is_ok()
+            && let Ok(index) = gate.propose(&Control::ReadAll).await
+        {
+            engine.change(|state| state.comparisons.wanted = Some(index));
+        }
+    }
+    None
+}
+
 /// Compares when an operator asks, and regularly while this node leads.
 async fn schedule(members: Members<'_>, every: Option<Duration>) -> Option<()> {
     let (endpoint, engine) = (members.endpoint, &members.endpoint.gate.engine);
     let task = Task::start("comparison", endpoint.node.node().0);
     let mut compared_links = BTreeMap::new();
     let mut round = 0;
-    let mut read_due = endpoint.runtime.now() + UNREAD;
     loop {
         let wanted = engine.wait(|State { comparisons, .. }| {
             let wanted = comparisons.wanted.take();
@@ -134,8 +165,7 @@ async fn schedule(members: Members<'_>, every: Option<Duration>) -> Option<()> {
             let has_spared = engine.lock().comparisons.latest.spared().is_some();
             // A peer with a new link may have restarted, and so rebuilt its state.
             let has_new_peer = links != compared_links && !engine.spares_digests();
-            let is_unread = engine.database.has_syncer() && endpoint.runtime.now() > read_due;
-            let has_news = has_changed || has_spared || has_new_peer || is_unread;
+            let has_news = has_changed || has_spared || has_new_peer;
             let leads = endpoint.node.leader() == Some(endpoint.node.node());
             let is_useless = links.is_empty() && !engine.lock().comparisons.keeps_history;
             if !(leads && has_news && engine.has_begun()) || is_useless {
@@ -153,7 +183,6 @@ async fn schedule(members: Members<'_>, every: Option<Duration>) -> Option<()> {
         if outcome.is_ok() || !endpoint.is_stopping.load(Relaxed) {
             task.attempted(endpoint.runtime.now(), &outcome);
         }
-        read_due = endpoint.runtime.now() + UNREAD;
         compared_links = outcome.map(|_| links).unwrap_or_default();
     }
 }

@@ -1,0 +1,147 @@
+//! A state in typed tables on disk, which may be far larger than memory.
+//!
+//! Declare each [`Table`], and implement [`OnTables`]: `apply` changes the tables in a
+//! [`Transaction`], and `query` reads a [`View`]. [`Tables`] does the rest, which is commits,
+//! snapshots, restores and digests. [Tables](crate::manual::using::tables) builds a whole service.
+//!
+//! ```
+//! use synod::tables::{Error, OnTables, Table, Tables, Transaction, View};
+//! use synod::{Context, test::MemoryCluster};
+//!
+//! const STOCK: Table<String, u64> = Table::new("stock");
+//!
+//! struct Shop;
+//!
+//! impl OnTables for Shop {
+//!     type Command = (String, i64);
+//!     type Response = u64;
+//!     type Error = String;
+//!     type Query = String;
+//!     type Answer = u64;
+//!
+//!     fn apply(
+//!         tx: &mut Transaction,
+//!         (item, change): (String, i64),
+//!         _: &mut Context<Tables<Self>>,
+//!     ) -> Result<u64, String> {
+//!         let before = STOCK.get(tx, &item)?.unwrap_or(0);
+//!         let after = before.checked_add_signed(change).ok_or("sold out")?;
+//!         STOCK.insert(tx, &item, &after)?;
+//!         Ok(after)
+//!     }
+//!
+//!     fn query(view: &View, item: &String) -> Result<u64, Error> {
+//!         Ok(STOCK.get(view, item)?.unwrap_or(0))
+//!     }
+//! }
+//!
+//! # #[tokio::main] async fn main() -> Result<(), Box<dyn std::error::Error>> {
+//! # let directory = tempfile::tempdir()?;
+//! # let cluster = MemoryCluster::new(1);
+//! # let node = cluster.node(1);
+//! let server = node.start_durable(Tables::<Shop>::open(&directory)?).await?;
+//! let client = server.client();
+//! assert_eq!(client.submit(("tea".into(), 2)).await?, Ok(2));
+//! assert_eq!(client.submit(("tea".into(), -3)).await?, Err("sold out".into()));
+//! # Ok(server.shutdown().await?) }
+//! ```
+
+// `store` is the only module that knows the engine, apart from the types of its rows.
+mod key;
+mod merge;
+mod snapshot;
+mod state;
+mod store;
+mod table;
+mod view;
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use crate::api::Context;
+pub use key::Key;
+pub use state::{Reader, Tables};
+pub use table::Table;
+pub use view::{Transaction, View};
+
+/// The commands and queries of a service whose state is in tables.
+///
+/// The functions have no `self`, because the tables are the whole state. A client of the service is
+/// a `Client<Tables<Self>>`.
+pub trait OnTables: Sized + 'static {
+    /// A request to change the tables.
+    type Command: Serialize + DeserializeOwned;
+    /// The result of a command that has succeeded.
+    type Response: Serialize + DeserializeOwned;
+    /// The result of a command that has failed, and so has changed nothing. `String` will do.
+    type Error: Serialize + DeserializeOwned + From<Error>;
+    /// A request to read the tables.
+    type Query: Serialize + DeserializeOwned;
+    /// The result of a query.
+    type Answer: Serialize + DeserializeOwned;
+
+    /// The version of this release: see [`Api::VERSION`](crate::Api::VERSION).
+    const VERSION: u32 = 0;
+
+    /// Applies a committed command, by the rules of [`Replicated::apply`](crate::Replicated::apply).
+    /// Its writes stay in memory until it returns.
+    ///
+    /// # Errors
+    ///
+    /// An error undoes the writes and the timers of this command, and goes to the client.
+    fn apply(
+        tx: &mut Transaction,
+        command: Self::Command,
+        cx: &mut Context<Tables<Self>>,
+    ) -> Result<Self::Response, Self::Error>;
+
+    /// Answers a query. Up to four queries run at once, and commands continue meanwhile.
+    ///
+    /// # Errors
+    ///
+    /// An error or a panic fails only this query.
+    fn query(view: &View, query: &Self::Query) -> Result<Self::Answer, Error>;
+
+    /// Changes the tables for the version [`cx.version()`](Context::version), as
+    /// [`Replicated::upgrade`](crate::Replicated::upgrade) describes. Its writes stay in memory until
+    /// it returns, so let timers change a large table in steps.
+    ///
+    /// # Errors
+    ///
+    /// An error stops the node.
+    fn upgrade(tx: &mut Transaction, cx: &mut Context<Tables<Self>>) -> Result<(), Error> {
+        let _ = (tx, cx);
+        Ok(())
+    }
+
+    /// Checks a command before it enters the log.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Api::validate`](crate::Api::validate).
+    fn validate(command: &Self::Command) -> Result<(), String> {
+        let _ = command;
+        Ok(())
+    }
+
+    /// Returns the first version that knows a command: see [`Api::since`](crate::Api::since).
+    fn since(command: &Self::Command) -> u32 {
+        let _ = command;
+        0
+    }
+}
+
+/// A failed access to the tables. Pass it on with `?`.
+///
+/// A key or a value beyond the limits fails on all nodes alike, and only that command. A row that
+/// cannot be read is a fault of this node. In a command, it stops the node, even if `apply` handles
+/// the error.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, thiserror::Error)]
+#[error("{0}")]
+pub struct Error(String);
+
+impl From<Error> for String {
+    fn from(error: Error) -> Self {
+        error.0
+    }
+}

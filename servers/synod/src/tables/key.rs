@@ -1,0 +1,235 @@
+//! Keys, whose bytes have the order of their values.
+//!
+//! | type | bytes |
+//! |---|---|
+//! | an integer | big-endian, with the sign inverted |
+//! | a string or bytes | the bytes with `00` as `00 ff`, and then `00 00` |
+//! | an array of bytes | the bytes |
+//! | an option | `00`, or `01` and the value |
+//! | a tuple | its parts |
+
+use bytes::Bytes;
+use synod_core::{LogIndex, NodeId};
+
+/// The key of a [`Table`](super::Table). The rows of a table have the order of their keys.
+///
+/// Unlike the type of a value, the type of a key cannot change. For a type of your own, pass on to
+/// a key that represents it:
+///
+/// ```
+/// use synod::tables::Key;
+///
+/// struct UserId(u64);
+///
+/// impl Key for UserId {
+///     fn write(&self, out: &mut Vec<u8>) {
+///         self.0.write(out);
+///     }
+///
+///     fn read(input: &mut &[u8]) -> Option<Self> {
+///         u64::read(input).map(Self)
+///     }
+/// }
+/// ```
+pub trait Key: Sized {
+    /// Appends the bytes of this key. They must sort as the keys do, and must not be the beginning
+    /// of those of another key.
+    fn write(&self, out: &mut Vec<u8>);
+
+    /// Reads a key from the front of `input`, and leaves the rest there.
+    fn read(input: &mut &[u8]) -> Option<Self>;
+}
+
+impl<const N: usize> Key for [u8; N] {
+    fn write(&self, out: &mut Vec<u8>) {
+        out.extend_from_slice(self);
+    }
+
+    fn read(input: &mut &[u8]) -> Option<Self> {
+        input.split_off(..N)?.try_into().ok()
+    }
+}
+
+macro_rules! integers {
+    ($($type:ty)*) => {$(
+        impl Key for $type {
+            fn write(&self, out: &mut Vec<u8>) {
+                (self ^ Self::MIN).to_be_bytes().write(out);
+            }
+
+            fn read(input: &mut &[u8]) -> Option<Self> {
+                Some(Self::from_be_bytes(Key::read(input)?) ^ Self::MIN)
+            }
+        }
+    )*};
+}
+
+integers!(u8 u16 u32 u64 u128 i8 i16 i32 i64 i128);
+
+fn write_bytes(bytes: &[u8], out: &mut Vec<u8>) {
+    for part in bytes.split(|byte| *byte == 0) {
+        out.extend_from_slice(part);
+        out.extend_from_slice(&[0, 0xff]);
+    }
+    out.pop();
+    out.push(0);
+}
+
+impl Key for Vec<u8> {
+    fn write(&self, out: &mut Vec<u8>) {
+        write_bytes(self, out);
+    }
+
+    fn read(input: &mut &[u8]) -> Option<Self> {
+        let mut bytes = Self::new();
+        loop {
+            let length = input.iter().position(|byte| *byte == 0)?;
+            bytes.extend_from_slice(input.split_off(..length)?);
+            match <[u8; 2]>::read(input)? {
+                [0, 0] => return Some(bytes),
+                [0, 0xff] => bytes.push(0),
+                _ => return None,
+            }
+        }
+    }
+}
+
+impl Key for Bytes {
+    fn write(&self, out: &mut Vec<u8>) {
+        write_bytes(self, out);
+    }
+
+    fn read(input: &mut &[u8]) -> Option<Self> {
+        Vec::read(input).map(Self::from)
+    }
+}
+
+impl Key for String {
+    fn write(&self, out: &mut Vec<u8>) {
+        write_bytes(self.as_bytes(), out);
+    }
+
+    fn read(input: &mut &[u8]) -> Option<Self> {
+        Self::from_utf8(Vec::read(input)?).ok()
+    }
+}
+
+impl Key for bool {
+    fn write(&self, out: &mut Vec<u8>) {
+        out.push(u8::from(*self));
+    }
+
+    fn read(input: &mut &[u8]) -> Option<Self> {
+        u8::read(input).filter(|it| *it <= 1).map(|it| it == 1)
+    }
+}
+
+impl<K: Key> Key for Option<K> {
+    fn write(&self, out: &mut Vec<u8>) {
+        self.is_some().write(out);
+        self.iter().for_each(|key| key.write(out));
+    }
+
+    fn read(input: &mut &[u8]) -> Option<Self> {
+        match bool::read(input)? {
+            true => K::read(input).map(Some),
+            false => Some(None),
+        }
+    }
+}
+
+macro_rules! numbers {
+    ($($type:ident)*) => {$(
+        impl Key for $type {
+            fn write(&self, out: &mut Vec<u8>) {
+                self.0.write(out);
+            }
+
+            fn read(input: &mut &[u8]) -> Option<Self> {
+                u64::read(input).map(Self)
+            }
+        }
+    )*};
+}
+
+numbers!(LogIndex NodeId);
+
+#[cfg(feature = "id")]
+impl<K> Key for synod_id::Id<K> {
+    fn write(&self, out: &mut Vec<u8>) {
+        u64::from(*self).write(out);
+    }
+
+    fn read(input: &mut &[u8]) -> Option<Self> {
+        u64::read(input)?.try_into().ok()
+    }
+}
+
+macro_rules! tuple {
+    ($($part:ident $position:tt)*) => {
+        #[allow(unused_variables, reason = "`()` has no part")]
+        impl<$($part: Key),*> Key for ($($part,)*) {
+            fn write(&self, out: &mut Vec<u8>) {
+                $(self.$position.write(out);)*
+            }
+
+            fn read(input: &mut &[u8]) -> Option<Self> {
+                Some(($($part::read(input)?,)*))
+            }
+        }
+    };
+}
+
+tuple!();
+tuple!(A 0 B 1);
+tuple!(A 0 B 1 C 2);
+tuple!(A 0 B 1 C 2 D 3);
+
+#[cfg(test)]
+mod tests {
+    use std::fmt::Debug;
+
+    use synod_core::machine::Rng;
+
+    use super::*;
+
+    fn bytes(key: &impl Key) -> Vec<u8> {
+        let mut out = Vec::new();
+        key.write(&mut out);
+        out
+    }
+
+    #[test]
+    fn keys_have_these_bytes() {
+        let key = ((1_u16, -2_i16), String::from("a\0b"), Some(true), [7_u8; 2]);
+        assert_eq!(bytes(&key), b"\0\x01\x7f\xfea\0\xffb\0\0\x01\x01\x07\x07");
+        assert_eq!(bytes(&(Bytes::new(), None::<u8>, ())), b"\0\0\0");
+        assert_eq!(bytes(&LogIndex(9)), b"\0\0\0\0\0\0\0\x09");
+    }
+
+    fn assert_order<K: Key + Ord + Debug>(draw: impl Fn(&mut Rng) -> K) {
+        let rng = &mut Rng::new(1);
+        for _ in 0..5000 {
+            let (one, other) = (draw(rng), draw(rng));
+            let written = bytes(&one);
+            assert_eq!(
+                written.cmp(&bytes(&other)),
+                one.cmp(&other),
+                "{one:?} {other:?}"
+            );
+            let mut input = &written[..];
+            assert_eq!((K::read(&mut input), input.len()), (Some(one), 0));
+            assert_eq!(K::read(&mut &written[..written.len() - 1]), None);
+        }
+    }
+
+    #[test]
+    fn keys_keep_their_order_and_read_back() {
+        let byte = |rng: &mut Rng| [0, 1, 0xfe, 0xff][rng.below(4) as usize];
+        let text = |rng: &mut Rng| Vec::<u8>::from_iter((0..rng.below(4)).map(|_| byte(rng)));
+        let number = |rng: &mut Rng| i16::from_be_bytes([byte(rng), byte(rng)]);
+        assert_order(|rng| (text(rng), text(rng)));
+        assert_order(|rng| (text(rng), byte(rng), number(rng)));
+        assert_order(|rng| ((rng.below(2) == 0).then(|| text(rng)), number(rng) as u16));
+    }
+}

@@ -1,0 +1,248 @@
+//! The tables as the durable state of a server.
+
+use std::fmt;
+use std::io::Read;
+use std::marker::PhantomData;
+use std::path::Path;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use super::store::{Fault, Frozen, Store, Totals};
+use super::table::MAX_KEY_BYTES;
+use super::{Error, OnTables, Transaction, View, snapshot};
+use crate::api::{Api, Context};
+use crate::durable::{self, Durable, Export, Result, Syncer};
+use crate::error::StartError;
+use crate::runtime::fresh_seed;
+use crate::server::Server;
+
+/// The most queries that run at once.
+const VIEWS: usize = 4;
+
+/// The tables of the service `S` in a directory, for
+/// [`start_durable`](crate::ServerBuilder::start_durable). If the node has peers,
+/// [they are its snapshot](crate::manual::using::durable#the-database-as-the-snapshot).
+pub struct Tables<S> {
+    transaction: Option<Transaction>,
+    store: Arc<Store>,
+    /// Not 0 once a digest has found damage. All digests then differ from those of other nodes,
+    /// until a restore replaces the rows.
+    damage: Arc<AtomicU64>,
+    service: PhantomData<fn() -> S>,
+}
+
+/// Direct access to the tables of a node, from its own process.
+#[derive(Clone, Debug)]
+pub struct Reader(Weak<Store>);
+
+impl<S: OnTables> Tables<S> {
+    /// Opens the tables in a directory of their own, which is created if it is missing. This blocks.
+    ///
+    /// # Errors
+    ///
+    /// The directory cannot be written, another process uses it, or its files are damaged.
+    pub fn open(directory: impl AsRef<Path>) -> std::result::Result<Self, Error> {
+        let path = directory.as_ref();
+        let failed = |why| {
+            Error(format!(
+                "cannot open the tables in {}: {why}",
+                path.display()
+            ))
+        };
+        Ok(Self {
+            transaction: None,
+            store: Arc::new(Store::open(path).map_err(failed)?),
+            damage: Arc::default(),
+            service: PhantomData,
+        })
+    }
+
+    /// Returns a reader. Take it before you start the server.
+    #[must_use]
+    pub fn reader(&self) -> Reader {
+        Reader(Arc::downgrade(&self.store))
+    }
+
+    fn transaction(&mut self) -> Result<&mut Transaction> {
+        Ok(self
+            .transaction
+            .as_mut()
+            .ok_or("no transaction has begun")?)
+    }
+}
+
+impl Reader {
+    /// Returns a view that has every command which was acknowledged before the call. `server` is
+    /// the one that has these tables.
+    ///
+    /// Reads of the view may block. The tables cannot be opened again until it is dropped.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`Server::ready`].
+    pub async fn view<S: OnTables>(
+        &self,
+        server: &Server<Tables<S>>,
+        within: Duration,
+    ) -> std::result::Result<View, Error> {
+        let ready = server.ready(within).await;
+        ready.map_err(|why: StartError| Error(why.to_string()))?;
+        let store = self.0.upgrade();
+        let store = store.ok_or_else(|| Error("the server of these tables has stopped".into()))?;
+        Ok(View::new(store.freeze()))
+    }
+}
+
+impl<S: OnTables> Api for Tables<S> {
+    type Command = S::Command;
+    type Response = std::result::Result<S::Response, S::Error>;
+    type Query = S::Query;
+    type Answer = S::Answer;
+
+    const VERSION: u32 = S::VERSION;
+
+    fn since(command: &S::Command) -> u32 {
+        S::since(command)
+    }
+
+    fn validate(command: &S::Command) -> std::result::Result<(), String> {
+        S::validate(command)
+    }
+}
+
+impl<S: OnTables> Durable for Tables<S> {
+    fn records(&self) -> Result<Vec<(Vec<u8>, Vec<u8>)>> {
+        Ok(self.store.records()?)
+    }
+
+    fn has_data(&self) -> Result<Option<bool>> {
+        // Each commit has records.
+        Ok(Some(false))
+    }
+
+    fn begin(&mut self) -> Result<()> {
+        self.transaction = Some(Transaction::new(self.store.freeze()));
+        Ok(())
+    }
+
+    fn apply(&mut self, command: S::Command, cx: &mut Context<Self>) -> Result<Self::Response> {
+        let tx = self.transaction()?;
+        let response = S::apply(tx, command, cx);
+        tx.check()?;
+        let response = response.and_then(|it| Ok(check_timers(cx).map(|()| it)?));
+        if response.is_ok() {
+            tx.keep();
+        } else {
+            tx.roll_back();
+            cx.step.timers.clear();
+        }
+        Ok(response)
+    }
+
+    fn upgrade(&mut self, cx: &mut Context<Self>) -> Result<()> {
+        let tx = self.transaction()?;
+        S::upgrade(tx, cx)?;
+        tx.check()?;
+        tx.keep();
+        Ok(check_timers(cx)?)
+    }
+
+    fn commit(&mut self, records: &[(Vec<u8>, Option<Bytes>)]) -> Result<()> {
+        let tx = self.transaction.take().ok_or("no transaction has begun")?;
+        Ok(self.store.commit(tx.view.stored, tx.view.writes, records)?)
+    }
+
+    fn query(&self, query: &S::Query) -> Result<S::Answer> {
+        answer::<S>(&self.store, query)
+    }
+
+    fn views(&self) -> Result<Vec<durable::View<Self>>> {
+        let view = |_| -> durable::View<Self> {
+            let store = Arc::clone(&self.store);
+            Box::new(move |query| answer::<S>(&store, query))
+        };
+        Ok((0..VIEWS).map(view).collect())
+    }
+
+    fn syncer(&self) -> Result<Option<Syncer>> {
+        let store = Arc::clone(&self.store);
+        Ok(Some(Box::new(move || Ok(store.sync()?))))
+    }
+
+    fn snapshot(&self) -> Result<Export> {
+        if self.damage.load(Relaxed) != 0 {
+            return Err("the tables of this node are damaged".into());
+        }
+        let rows = self.store.freeze();
+        Ok(Box::new(move |out| snapshot::write(&rows, out)))
+    }
+
+    fn restore(&mut self, input: &mut dyn Read) -> Result<()> {
+        *self.transaction()? = Transaction::new(snapshot::read(input, &self.store)?);
+        // A digest of the old rows may still be under way.
+        self.damage = Arc::default();
+        Ok(())
+    }
+
+    fn digest(&self) -> Result<Export> {
+        let (rows, damage) = (self.store.freeze(), Arc::clone(&self.damage));
+        Ok(Box::new(move |out| {
+            match scrub(&rows) {
+                Err(why @ Fault::Damaged(_)) => {
+                    tracing::error!(target: "synod", "{why}");
+                    damage.store(fresh_seed() | 1, Relaxed);
+                }
+                other => other?,
+            }
+            Ok(out.write_all(&digest(&rows, &damage))?)
+        }))
+    }
+
+    fn quick_digest(&self) -> Result<Option<Vec<u8>>> {
+        Ok(Some(digest(&self.store.freeze(), &self.damage).into()))
+    }
+}
+
+fn answer<S: OnTables>(store: &Store, query: &S::Query) -> Result<S::Answer> {
+    let view = View::new(store.freeze());
+    let answer = S::query(&view, query);
+    Ok(view.check().and(answer)?)
+}
+
+/// Refuses a timer whose name the engine could not store, as a part of the key of its record.
+fn check_timers<S>(cx: &Context<S>) -> std::result::Result<(), Error> {
+    let longest = cx.step.timers.iter().map(|(name, _)| name.len()).max();
+    match longest.filter(|bytes| *bytes > MAX_KEY_BYTES) {
+        Some(bytes) => Err(Error(format!(
+            "the name of a timer has {bytes} bytes, and the limit is {MAX_KEY_BYTES}"
+        ))),
+        None => Ok(()),
+    }
+}
+
+fn digest(rows: &Frozen, damage: &AtomicU64) -> [u8; 8] {
+    (rows.totals().digest ^ damage.load(Relaxed)).to_le_bytes()
+}
+
+/// Reads all rows. The engine checks the sum of each block, and the totals show a lost or an
+/// outdated one.
+fn scrub(rows: &Frozen) -> std::result::Result<(), Fault> {
+    let mut totals = Totals::default();
+    for row in rows.range(..) {
+        let (key, value) = row?;
+        totals.add(&key, &value);
+    }
+    if totals != rows.totals() {
+        return Err(Fault::Damaged("the rows do not have their digest".into()));
+    }
+    Ok(())
+}
+
+impl<S> fmt::Debug for Tables<S> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Tables").finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,201 @@
+//! A typed table, as a range of the stored rows.
+//!
+//! The key of a row is the name of its table, and then its [`Key`]. Its value is a hash of 8 bytes,
+//! and then the [encoded](crate::encoding) value. The hash covers the key and the
+//! [`digest`](crate::encoding::digest) of the value, so it is equal in two releases that encode a
+//! value differently.
+
+use std::fmt::{self, Display};
+use std::marker::PhantomData;
+use std::ops::{Bound, Range, RangeBounds};
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use super::store::HASH_BYTES;
+use super::{Error, Key, Transaction, View};
+use crate::encoding::{decode, digest, encode_answer};
+use crate::replicated::UPGRADE;
+
+/// The longest key, with the name of its table. The engine takes 64 KiB.
+pub(super) const MAX_KEY_BYTES: usize = 32 << 10;
+
+/// The longest encoded value.
+const MAX_VALUE_BYTES: usize = 64 << 20;
+
+/// A map from keys to values. Declare it as a constant; it exists once it has a row.
+///
+/// The type of the values may change as [`encoding`](crate::encoding#changes-of-types) allows. A key
+/// has up to 32 KiB together with the name of the table, and an encoded value up to 64 MiB.
+///
+/// Each method may block, and fails if the disk does or a row is not of these types.
+#[must_use]
+pub struct Table<K, V> {
+    name: &'static str,
+    /// The first parts of all keys, after [`of`](Self::of).
+    fixed: Vec<u8>,
+    types: PhantomData<fn() -> (K, V)>,
+}
+
+impl<K, V> Table<K, V> {
+    /// Declares a table. Its name is stored with each row, and so must stay the same.
+    ///
+    /// # Panics
+    ///
+    /// If the name has more than 64 bytes. For a constant, that is an error of the compiler.
+    pub const fn new(name: &'static str) -> Self {
+        assert!(name.len() <= 64, "the name of a table has at most 64 bytes");
+        Self {
+            name,
+            fixed: Vec::new(),
+            types: PhantomData,
+        }
+    }
+
+    fn with_fixed<R>(&self, first: &impl Key) -> Table<R, V> {
+        let mut fixed = self.fixed.clone();
+        first.write(&mut fixed);
+        Table {
+            fixed,
+            ..Table::new(self.name)
+        }
+    }
+
+    /// Returns the stored key of a row. With `&()`, that is the beginning of all such keys.
+    fn stored_key(&self, key: &impl Key) -> Vec<u8> {
+        let mut out = Vec::with_capacity(self.name.len() + self.fixed.len() + 33);
+        out.push(self.name.len() as u8);
+        out.extend_from_slice(self.name.as_bytes());
+        out.extend_from_slice(&self.fixed);
+        key.write(&mut out);
+        out
+    }
+}
+
+#[allow(clippy::missing_errors_doc, reason = "stated once for the type")]
+impl<K: Key, V: Serialize + DeserializeOwned> Table<K, V> {
+    /// Returns the value of a key.
+    pub fn get(&self, view: &View, key: &K) -> Result<Option<V>, Error> {
+        let key = self.stored_key(key);
+        if key.len() > MAX_KEY_BYTES {
+            return Ok(None);
+        }
+        let value = view.get(&key)?;
+        value.map(|it| read_value(self.name, view, &it)).transpose()
+    }
+
+    /// Returns the rows whose keys are in a range, in their order. Use `rev` for the other direction,
+    /// and `take` for a page. It reads only the rows that you take.
+    pub fn range<'a, R: RangeBounds<K>>(
+        &self,
+        view: &'a View,
+        keys: R,
+    ) -> impl DoubleEndedIterator<Item = Result<(K, V), Error>> + use<'a, K, V, R> {
+        let (name, prefix_bytes) = (self.name, self.stored_key(&()).len());
+        view.range(self.stored_range(&keys)).map(move |row| {
+            let (key, value) = row?;
+            let mut rest = &key[prefix_bytes..];
+            let key = K::read(&mut rest).filter(|_| rest.is_empty());
+            let key = key.ok_or_else(|| unreadable(name, view, "its key has another type"))?;
+            Ok((key, read_value(name, view, &value)?))
+        })
+    }
+
+    /// Sets the value of a key. This also fails if either is beyond its limit.
+    pub fn insert(&self, tx: &mut Transaction, key: &K, value: &V) -> Result<(), Error> {
+        let name = self.name;
+        let refuse =
+            |why: &dyn Display| Error(format!("cannot insert into the table {name:?}: {why}"));
+        let key = self.stored_key(key);
+        let encoded = encode_answer(value).map_err(|why| refuse(&why))?;
+        for (what, bytes, limit) in [
+            ("key", key.len(), MAX_KEY_BYTES),
+            ("value", encoded.len(), MAX_VALUE_BYTES),
+        ] {
+            if bytes > limit {
+                return Err(refuse(&format_args!(
+                    "the {what} has {bytes} bytes, and the limit is {limit}"
+                )));
+            }
+        }
+
+        let hash = xxh3_64_with_seed(&key, digest(value).map_err(|why| refuse(&why))?);
+        let stored = [&hash.to_le_bytes()[..], &encoded].concat();
+        tx.write(key, Some(stored.into()));
+        Ok(())
+    }
+
+    /// Removes a key, if the table has it.
+    pub fn remove(&self, tx: &mut Transaction, key: &K) {
+        let key = self.stored_key(key);
+        if key.len() <= MAX_KEY_BYTES {
+            tx.write(key, None);
+        }
+    }
+
+    fn stored_range(&self, keys: &impl RangeBounds<K>) -> Range<Vec<u8>> {
+        let successor = |key| [self.stored_key(key), vec![0]].concat();
+        let mut start = match keys.start_bound() {
+            Bound::Included(key) => self.stored_key(key),
+            Bound::Excluded(key) => successor(key),
+            Bound::Unbounded => self.stored_key(&()),
+        };
+        let mut end = match keys.end_bound() {
+            Bound::Included(key) => successor(key),
+            Bound::Excluded(key) => self.stored_key(key),
+            Bound::Unbounded => after_all(self.stored_key(&())),
+        };
+        // These bytes decide the order beside each key that can be stored.
+        start.truncate(MAX_KEY_BYTES + 1);
+        end.truncate(MAX_KEY_BYTES + 1);
+        start.clone()..end.max(start)
+    }
+}
+
+impl<A: Key, B, V> Table<(A, B), V> {
+    /// Returns the rows whose keys begin with `first`, as a table of the rest of their keys.
+    pub fn of(&self, first: &A) -> Table<B, V> {
+        self.with_fixed(first)
+    }
+}
+
+impl<A: Key, B, C, V> Table<(A, B, C), V> {
+    /// Returns the rows whose keys begin with `first`, as a table of the rest of their keys.
+    pub fn of(&self, first: &A) -> Table<(B, C), V> {
+        self.with_fixed(first)
+    }
+}
+
+impl<A: Key, B, C, D, V> Table<(A, B, C, D), V> {
+    /// Returns the rows whose keys begin with `first`, as a table of the rest of their keys.
+    pub fn of(&self, first: &A) -> Table<(B, C, D), V> {
+        self.with_fixed(first)
+    }
+}
+
+/// Returns the first key that follows all keys with this prefix.
+fn after_all(mut prefix: Vec<u8>) -> Vec<u8> {
+    let last = prefix.iter().rposition(|byte| *byte < 0xff);
+    let last = last.expect("the length of the name is less");
+    prefix.truncate(last + 1);
+    prefix[last] += 1;
+    prefix
+}
+
+fn read_value<V: DeserializeOwned>(table: &str, view: &View, stored: &[u8]) -> Result<V, Error> {
+    let encoded = stored.get(HASH_BYTES..).unwrap_or_default();
+    decode(encoded).map_err(|why| unreadable(table, view, why))
+}
+
+fn unreadable(table: &str, view: &View, why: impl Display) -> Error {
+    view.fail(format_args!(
+        "cannot read a row of the table {table:?}: {why}; {UPGRADE}"
+    ))
+}
+
+impl<K, V> fmt::Debug for Table<K, V> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Table").field(&self.name).finish()
+    }
+}
