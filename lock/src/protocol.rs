@@ -127,17 +127,10 @@ pub enum Outcome {
 }
 
 impl Outcome {
-    const LOST_HOLDER: &str = "a possible holder from before the restore";
-
     /// Returns the answer to an acquisition that must wait for the leases that a restore has lost.
     pub(crate) fn blocked_by_restore(retry_after: Duration) -> Self {
-        let by = Self::LOST_HOLDER.into();
+        let by = "a possible holder from before the restore".into();
         Self::Blocked { by, retry_after }
-    }
-
-    #[cfg(feature = "std")]
-    pub(crate) fn is_blocked_by_restore(&self) -> bool {
-        matches!(self, Self::Blocked { by, .. } if **by == *Self::LOST_HOLDER)
     }
 }
 

@@ -17,16 +17,20 @@ pub(crate) fn send_range(
     (id, offset): (SnapshotId, u64),
     max_bytes: usize,
 ) {
-    let current = node.replica.pipeline.snapshot();
+    let current = node.replica.pipeline.snapshot().cloned();
     let current = current.filter(|current| current.id == id && offset <= current.size);
     let Some(current) = current.filter(|_| node.replica.link_to(to).is_some()) else {
         return;
     };
 
     let earlier = node.relays.remove(&to);
+    if !is_active(node) {
+        // The status would otherwise show the transfers of an earlier time again.
+        (node.relays).retain(|_, relay| relay.sender.offset() < relay.sender.size);
+    }
     let sender = earlier.map(|relay| relay.sender);
     let relay = Relay {
-        sender: SnapshotSender::requested(sender, current, Some((id, offset))),
+        sender: SnapshotSender::requested(sender, &current, Some((id, offset))),
         max_bytes: max_bytes.max(1),
         load: earlier.and_then(|relay| relay.load),
     };

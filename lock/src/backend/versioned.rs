@@ -136,7 +136,8 @@ impl<S: LockStore> Versioned<S> {
             if is_surplus || sender.is_canceled() {
                 return false;
             }
-            let applied = state.apply(now, version, request);
+            let mut applied = state.apply(now, version, request);
+            applied.outcome = self.with_polling(applied.outcome);
             if matches!(applied.outcome, Outcome::Granted(token) if token.0 == version) {
                 grant = ttl.map(|ttl| (results.len(), ttl));
             }
@@ -226,6 +227,16 @@ impl<S: LockStore> Versioned<S> {
         answers.map(|answer| answer.map(decode)).collect()
     }
 
+    /// Lets a waiter ask again soon, if no release would wake it.
+    fn with_polling(&self, mut outcome: Outcome) -> Outcome {
+        if let Outcome::Blocked { retry_after, .. } = &mut outcome
+            && !self.has_wakeups.load(Ordering::Relaxed)
+        {
+            *retry_after = POLL.min(*retry_after);
+        }
+        outcome
+    }
+
     /// Executes a request by reads and conditional writes.
     async fn swap(&self, request: &Request) -> Result<Outcome, ServerError> {
         let name = &request.name;
@@ -258,6 +269,7 @@ impl<S: LockStore> Versioned<S> {
                 }
                 // The conflict may mean that the server has taken the lock over.
                 if let Some(Some(answer)) = self.ask(slice::from_ref(request)).await.pop() {
+                    let answer = answer.map(|outcome| self.with_polling(outcome));
                     return answer.map_err(|error| Unknown(format!("{error}")));
                 }
                 continue;
@@ -296,18 +308,10 @@ impl<S: LockStore> LockServer for Versioned<S> {
     async fn execute_many(&self, requests: &[Request]) -> Vec<Result<Outcome, ServerError>> {
         let mut answers = self.ask(requests).await.into_iter();
         let finish = async |request: &Request, answer: Option<Result<_, _>>| {
-            let mut outcome = match answer {
-                Some(answer) => answer?,
-                None => self.swap(request).await?,
+            let Some(answer) = answer else {
+                return self.swap(request).await;
             };
-            // No release ends the wait after a restore, so nothing is gained by polling.
-            if !outcome.is_blocked_by_restore()
-                && let Outcome::Blocked { retry_after, .. } = &mut outcome
-                && !self.has_wakeups.load(Ordering::Relaxed)
-            {
-                *retry_after = POLL.min(*retry_after);
-            }
-            Ok(outcome)
+            answer.map(|outcome| self.with_polling(outcome))
         };
         let finish = |request| finish(request, answers.next().flatten());
         join_all(requests.iter().map(finish)).await

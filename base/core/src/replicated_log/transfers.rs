@@ -159,10 +159,10 @@ impl TransferWatch {
             }
         };
 
-        for new in listed.iter().filter(|it| it.size_bytes > 0) {
+        for new in &listed {
             self.all
                 .retain(|it| it.transfer.to != new.to || it.transfer.id == new.id);
-            if self.all.iter().all(|it| it.transfer.to != new.to) {
+            if new.size_bytes > 0 && self.all.iter().all(|it| it.transfer.to != new.to) {
                 self.all.push(Watched::new(*new, now, state_bytes / 4));
                 report(*new);
             }

@@ -71,7 +71,7 @@ pub(super) struct Budget {
     pub(super) space: StorageSpace,
     pub(super) pressure: Pressure,
     /// The bytes of committed entries that the current snapshot does not cover.
-    uncovered: u64,
+    pub(super) uncovered: u64,
     /// Those of them that the snapshot under way covers.
     frozen: u64,
     /// The free bytes at the start of the last snapshot, if they were not enough.

@@ -19,6 +19,16 @@ const TRANSFER_INTERVAL: Duration = Duration::from_millis(100);
 /// The most bytes of a storage that are neither its snapshot nor its entries.
 const OVERHEAD_BYTES: u64 = 32 << 20;
 
+/// Why a snapshot is due.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Reason {
+    /// The application or a peer needs a whole one.
+    Request,
+    /// The disk is short of room or damaged, or the last snapshot has failed.
+    Disk,
+    Schedule,
+}
+
 impl<L: ReplicatedLog> Service<'_, L> {
     /// Counts the stored entries that the state machine will not get again. The storage knows only
     /// the bytes of all entries, so these are taken to have one size.
@@ -51,7 +61,10 @@ impl<L: ReplicatedLog> Service<'_, L> {
     /// Reads the progress of the transfers, and reports it.
     pub(super) fn review_transfers(&mut self, log: &L, now: Instant) {
         self.transfers_due = now + TRANSFER_INTERVAL;
-        let sizes = (self.snapshots.size, self.schedule.bytes);
+        // Only the schedule knows the entries from before a restart, and only the budget those
+        // that a snapshot under way covers.
+        let later_bytes = self.schedule.bytes.max(self.budget.uncovered);
+        let sizes = (self.snapshots.size, later_bytes);
         self.transfers.observe(log, now, sizes, |transfer| {
             self.metrics.transfers += u64::from(transfer.phase == TransferPhase::Complete);
             let event = NodeEvent::SnapshotTransfer(transfer);
@@ -76,45 +89,58 @@ impl<L: ReplicatedLog> Service<'_, L> {
     /// progress.
     pub(super) fn poll_snapshots(&mut self, cx: &Context<'_>, log: &L, now: Instant) -> bool {
         let is_needed = self.needed_by_peer(now).is_some();
-        let begins = self.snapshots.may_begin(self.applied) && self.is_due(log, now, is_needed);
-        if begins {
-            self.begin_snapshot(log, now);
-        } else if let Some(obstacle) = self.snapshots.obstacle(self.applied) {
+        let may_begin = self.snapshots.may_begin(self.applied);
+        let reason = may_begin
+            .then(|| self.reason(log, now, is_needed))
+            .flatten();
+        let begins = reason.is_some_and(|reason| self.begin_snapshot(log, now, reason));
+        if let Some(obstacle) = self.snapshots.obstacle(self.applied) {
             self.on_snapshot_ended(&Ended::Failed(obstacle));
         }
 
         let had_record = self.snapshots.has_record();
-        if let Some(ended) = self.snapshots.poll(cx, is_needed) {
+        // No peer can use a marker.
+        let needs_last = is_needed && !self.markers.is_export_due();
+        if let Some(ended) = self.snapshots.poll(cx, needs_last) {
             self.on_snapshot_ended(&ended);
         }
         begins || self.snapshots.has_record() != had_record
     }
 
-    fn is_due(&mut self, log: &L, now: Instant, is_needed: bool) -> bool {
+    /// Returns why a snapshot is due, if one is. `is_needed` tells whether a peer needs the last one.
+    fn reason(&mut self, log: &L, now: Instant, is_needed: bool) -> Option<Reason> {
         let sending = || is_needed || log.is_sending_snapshot();
         // A storage keeps only a snapshot that is newer than its last one.
         let is_possible = || self.applied > log.status().snapshot && !self.budget.has_failed();
         let can_mend = || is_possible() && !self.schedule.is_held();
-        self.budget.needs_snapshot(sending)
-            || self.repair.begins_snapshot(now, can_mend)
-            || self.snapshots.is_requested()
-            // It ignores a hold, or two restarted nodes could wait for each other.
-            || self.markers.is_export_due() && is_possible()
-            || !is_needed && !self.markers.is_export_fresh(now) && self.schedule.is_due(sending)
+        // An export ignores a hold, or two restarted nodes could wait for each other.
+        if self.snapshots.is_requested() || self.markers.is_export_due() && is_possible() {
+            Some(Reason::Request)
+        } else if self.budget.needs_snapshot(sending) || self.repair.begins_snapshot(now, can_mend)
+        {
+            Some(Reason::Disk)
+        } else {
+            let must_wait = is_needed || self.markers.is_export_fresh(now);
+            (!must_wait && self.schedule.is_due(sending)).then_some(Reason::Schedule)
+        }
     }
 
-    fn begin_snapshot(&mut self, log: &L, now: Instant) {
-        self.schedule.begin();
-        self.budget.on_freeze();
-        let may_mark = self.markers.database.is_some() && !self.snapshots.is_requested();
-        let marker = may_mark.then(|| self.markers.begin(self.applied, &log.status()));
+    /// Begins a snapshot, and returns `true` unless it is better to wait for the next entries.
+    fn begin_snapshot(&mut self, log: &L, now: Instant, reason: Reason) -> bool {
+        let may_mark = reason != Reason::Request && self.budget.has_markers;
+        let marker = may_mark.then(|| self.markers.begin(self.applied, log.status().snapshot));
         if let Some((index, sync)) = marker.flatten() {
             self.snapshots.begin(true);
             self.frozen = Some((index, Ok(sync)));
+        } else if may_mark && reason == Reason::Schedule {
+            return false;
         } else {
             self.snapshots.begin(false);
             self.push_job(Job::Freeze, now);
         }
+        self.schedule.begin();
+        self.budget.on_freeze();
+        true
     }
 
     /// Reads the space on the disk, limits the log to it, and reports when the disk becomes full or

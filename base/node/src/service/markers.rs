@@ -31,7 +31,8 @@ pub(super) struct Markers {
     /// The loads that wait for a whole snapshot, each with the index of its marker.
     held: Vec<(LoadId, LogIndex)>,
     /// The number of markers in a row that a peer has asked for, and the index of the last one.
-    exported: (u32, LogIndex),
+    exports: u32,
+    last_exported: LogIndex,
     fresh_until: Instant,
 }
 
@@ -46,27 +47,19 @@ impl Markers {
 
     /// Returns whether each marker ends in a whole snapshot, as with a witness.
     pub(super) const fn are_in_vain(&self) -> bool {
-        self.exported.0 > 1
+        self.exports > 1
     }
 
-    /// Begins a marker if one is possible, and returns its index and the sync that precedes it.
-    pub(super) fn begin(
-        &mut self,
-        applied: LogIndex,
-        status: &Status,
-    ) -> Option<(LogIndex, Chunks)> {
+    /// Returns the index of a marker after the `last` snapshot, and the sync that precedes it.
+    pub(super) fn begin(&self, applied: LogIndex, last: LogIndex) -> Option<(LogIndex, Chunks)> {
         // A storage keeps only a newer snapshot, and a whole one must not wait for another entry.
-        let index = applied.previous();
-        if index <= status.snapshot || self.is_export_due() {
-            return None;
-        }
-        self.state_bytes(|| status.clone())?;
+        let index = Some(applied.previous()).filter(|it| *it > last)?;
         Some((index, self.database.as_ref()?.sync(applied)))
     }
 
     /// Takes note that a marker was replaced by the next one.
     pub(super) const fn on_unused(&mut self) {
-        self.exported.0 = 0;
+        self.exports = 0;
     }
 
     /// Returns whether the answer to a load is a marker, which the protocol must not get.
@@ -77,8 +70,9 @@ impl Markers {
         if meta.size > 0 || self.database.is_none() {
             return false;
         }
-        if self.exported.1 != meta.index() {
-            self.exported = (self.exported.0.saturating_add(1), meta.index());
+        if self.last_exported != meta.index() {
+            self.last_exported = meta.index();
+            self.exports = self.exports.saturating_add(1);
         }
         self.held.push((load, meta.index()));
         true
