@@ -12,11 +12,13 @@ pub(crate) mod records;
 mod request;
 mod service;
 mod services;
+mod stopwatch;
 
 pub(crate) use control::ServiceControl;
 #[cfg(feature = "lock")]
 pub(crate) use locks::lock_changes;
-pub(crate) use past::{Restore, Stopwatch, starting_time};
+pub(crate) use past::{Restore, starting_time};
 pub use request::BuiltIn;
 pub(crate) use request::{Addressed, FENCED};
 pub(crate) use services::Services;
+pub(crate) use stopwatch::Stopwatch;

@@ -5,16 +5,11 @@
 
 use std::time::Duration;
 
+use synod_core::LogIndex;
 use synod_core::codec::formats::nanos;
-use synod_core::{Instant, LogIndex};
-
-use super::control::ServiceControl;
 
 /// The start of 2026, in ms since the Unix epoch. A clock that shows an earlier time was not set.
 const EARLIEST_MS: u64 = 1_767_225_600_000;
-
-/// The longest lease of all. No wait outlasts it.
-const LONGEST_LEASE: Duration = Duration::from_hours(366 * 24);
 
 /// The beginning of a cluster that was restored or recovered, and so may have lost entries.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -97,40 +92,4 @@ synod_core::codec! {
     struct Precautions {
         first_version, since_restore as nanos, longest_lock as nanos, longest_in_store as nanos,
     };
-}
-
-/// The source of the entries that count the time since a restore, by the monotonic clock of a node.
-///
-/// An entry states a lower bound, and the services keep the greatest. So repeated entries and
-/// several leaders count no interval twice. Followers keep a stopwatch, too, so that a failover
-/// loses no time.
-#[derive(Default)]
-pub(crate) struct Stopwatch {
-    /// The key of the restore at the last reading.
-    key: Option<u64>,
-    /// The time since the restore at the last reading, and the instant of that reading.
-    time: Duration,
-    read_at: Instant,
-}
-
-impl Stopwatch {
-    /// Takes note of the time that the services of this node have `counted` since the restore with
-    /// this key. Returns the entry that would bring that time up to date.
-    pub(crate) fn read(&mut self, key: u64, counted: Duration, now: Instant) -> ServiceControl {
-        if self.key.replace(key) == Some(key) {
-            self.time = counted.max(self.time + now.since(self.read_at));
-        } else {
-            self.time = counted;
-        }
-        self.read_at = now;
-        let time = self.time;
-        ServiceControl::Elapsed { key, time }
-    }
-
-    /// Returns the pause between two entries, or `None` if no wait needs another. A wait thus lasts
-    /// at most 2 % longer than it must, and an idle cluster writes less and less.
-    pub(crate) fn pause(counted: Duration) -> Option<Duration> {
-        let pause = (counted / 50).clamp(Duration::from_millis(100), Duration::from_hours(1));
-        (counted < LONGEST_LEASE).then_some(pause)
-    }
 }

@@ -324,7 +324,14 @@ impl Gate {
             attempt: 1,
             call: control.call(),
         };
-        let response = timeout(&self.runtime, SLOW_SYNCS, self.node.serve(request)).await;
+        let served = async {
+            // Without its database, a node has no time of the cluster that would limit its clock.
+            match self.engine.database.is_lost() {
+                true => self.node.serve_at(request, 0).await,
+                false => self.node.serve(request).await,
+            }
+        };
+        let response = timeout(&self.runtime, SLOW_SYNCS, served).await;
         match response.map(|response| response.answer) {
             Ok(ClientAnswer::Applied { index, .. }) => Ok(index),
             Ok(ClientAnswer::Refused(why)) => Err(why),

@@ -9,6 +9,7 @@ use synod_node::{Handle, ReadError};
 use synod_time::{Backoff, timeout};
 
 use crate::engine::Shared;
+use crate::failure::LACKS_DATABASE;
 use crate::membership::Lifecycle;
 use crate::runtime::{Runtime, lock};
 use crate::wire::ATTEMPT;
@@ -44,6 +45,8 @@ pub(crate) enum Unready {
     Unconfirmed,
     #[error("its state differs from that of the majority; see `synod-ctl verify --help`")]
     Diverged,
+    #[error("it waits for the state of a peer, because {LACKS_DATABASE}")]
+    Lost,
     #[error("its data directory was deleted or replaced")]
     Gone,
     #[error("it has stopped")]
@@ -70,9 +73,16 @@ impl Readiness {
     pub(crate) async fn wait(&self, within: Duration) -> Result<(), Unready> {
         let mut why = Unready::Unconfirmed;
         let outcome = timeout(&self.runtime, within, self.catch_up(&mut why)).await;
-        let isolation = self.engine.is_isolated().then_some(Unready::Diverged);
-        let reason = isolation.unwrap_or(why);
+        let reason = self.isolation().unwrap_or(why);
         outcome.map_err(|_| reason)?.ok_or(Unready::Stopped)
+    }
+
+    /// Returns why this node is isolated, if it is.
+    fn isolation(&self) -> Option<Unready> {
+        match self.engine.database.is_lost() {
+            true => Some(Unready::Lost),
+            false => self.engine.is_isolated().then_some(Unready::Diverged),
+        }
     }
 
     /// Refuses to answer from the state alone, if that is frozen or has never been complete.
@@ -80,9 +90,7 @@ impl Readiness {
         if lock(&self.lifecycle).contacts.is_outside() {
             return Err(Unready::Outside);
         }
-        if self.engine.is_isolated() {
-            return Err(Unready::Diverged);
-        }
+        self.isolation().map_or(Ok(()), Err)?;
         self.has_caught_up
             .load(Relaxed)
             .then_some(())
@@ -95,8 +103,11 @@ impl Readiness {
             if lock(&self.lifecycle).contacts.is_outside() {
                 *why = Unready::Outside;
             } else {
+                // An isolated node may count entries as applied that its state lacks.
+                let isolations = self.engine.isolations();
+                let is_steady = || self.engine.isolations() == isolations;
                 match self.target().await {
-                    Ok(index) if self.reach(index, why).await? => break,
+                    Ok(index) if self.reach(index, why).await? && is_steady() => break,
                     Ok(_) => {}
                     Err(Unready::Stopped) => return None,
                     Err(obstacle) => *why = obstacle,

@@ -52,6 +52,10 @@ impl Database {
         self.is_lost.load(Relaxed)
     }
 
+    pub(crate) fn note_loss(&self) {
+        self.is_lost.store(true, Relaxed);
+    }
+
     /// Returns whether the database keeps earlier releases out.
     pub(crate) fn has_format(&self) -> bool {
         self.has_format.load(Relaxed)
@@ -155,7 +159,7 @@ impl Engine {
         // The repair continues this transaction.
         self.begin(self.stored)?;
         // The node does not stop: its log is whole, and the cluster may need its vote.
-        self.shared.database.is_lost.store(true, Relaxed);
+        self.shared.database.note_loss();
         self.batch = Batch::Void;
         self.update_isolation();
         Ok(())

@@ -277,7 +277,8 @@ async fn fire_timers(endpoint: &Endpoint) {
             }
             continue;
         }
-        if endpoint.node.leader() != Some(endpoint.node.node()) {
+        // An isolated node may ignore its entries, so its timers would stay due.
+        if endpoint.node.leader() != Some(endpoint.node.node()) || gate.engine.is_isolated() {
             task.idle();
             runtime.sleep(PAUSE).await;
             continue;

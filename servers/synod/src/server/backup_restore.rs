@@ -69,7 +69,9 @@ impl ServerBuilder {
         engine(&self.settings, Box::new(Typed(initial)))
     }
 
-    /// Returns the same for [`start_durable`](Self::start_durable). A recovery needs an empty database. This blocks.
+    /// Returns the same for [`start_durable`](Self::start_durable). A recovery needs an empty database, or
+    /// [a copy of the survivor's](crate::manual::operating::numbered#recovering-from-a-lost-majority).
+    /// This blocks.
     ///
     /// # Errors
     ///

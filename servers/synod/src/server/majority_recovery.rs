@@ -46,7 +46,7 @@ pub(super) fn rebuild(
     let replaced = replace_log(settings, config, &storage, &state, through);
     let restored = replaced.map_err(|error| match error.downcast::<StartError>() {
         Ok(error) => *error,
-        Err(error) => StartError::directory(&settings.data, format!("the recovery has failed: {error}; start the node again to continue. To give up, delete its file `recover` and the database of a durable state, unless `{BACKUP}` exists")),
+        Err(error) => StartError::directory(&settings.data, format!("the recovery has failed: {error}; start the node again to continue. To give up, delete its file `recover` and move away the database of a durable state, unless `{BACKUP}` exists")),
     })?;
     let state = Arc::into_inner(state).expect("the backup has ended");
     let state = state.into_inner().unwrap_or_else(PoisonError::into_inner);

@@ -161,6 +161,15 @@ impl Builders {
         }
     }
 
+    /// Lets a follower propose, whatever the settings say.
+    pub(super) fn forwarding(self) -> Self {
+        Self {
+            raft: self.raft.forward_proposals(true),
+            paxos: self.paxos.forward_proposals(true),
+            zab: self.zab.forward_proposals(true),
+        }
+    }
+
     pub(super) fn build(self, protocol: Protocol) -> Result<ProtocolConfig, StartError> {
         match protocol {
             Protocol::Raft => self.raft().map(ProtocolConfig::Raft),

@@ -34,6 +34,7 @@ mod silent_leader;
 mod store;
 #[path = "../it/support.rs"]
 mod support;
+mod tables;
 mod tls;
 mod upgrades;
 mod verification;

@@ -128,6 +128,12 @@ impl Opened {
         if engine.is_transactional() {
             builders = ignored_settings::for_database(&settings, builders);
         }
+        let marker = restored.snapshot.as_ref().filter(|it| it.size == 0);
+        if marker.is_some_and(|it| it.index() > engine.applied()) {
+            engine.shared.database.note_loss();
+            // The node must propose the repair of its database.
+            builders = builders.forwarding();
+        }
         let builders = settle_members(&settings, &setup, builders, stored.as_ref())?;
         let command_bytes = builders.clone().build(settings.protocol)?.command_bytes();
         let transport = StreamConfig::builder(settings.id, settings.cluster.id);
@@ -256,6 +262,7 @@ async fn open_log(
 fn is_of_other_restore(engine: &Engine, log: &Restored, volume: &Volume) -> bool {
     let past = volume.announcement.as_ref().and_then(|it| it.past);
     past.is_some_and(|it| it.is_restored)
+        && log.snapshot.is_some()
         && log.last() == log.compacted.0
         && engine.applied().0 > log.last().0 + GAP_MIN / 100
 }

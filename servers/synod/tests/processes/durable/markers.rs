@@ -10,7 +10,7 @@ use synod_testkit::wait::eventually;
 
 use super::{add, follower, rows, start, submit};
 use crate::fake::{Disk, Fake, Tables};
-use crate::support::{PATIENCE, PROTOCOLS, assert_says, soon, stop_all, wait_for};
+use crate::support::{PATIENCE, PROTOCOLS, assert_says, patient, soon, stop_all, wait_for};
 
 /// Three nodes with syncers. Each takes a snapshot after ten entries, and retains none.
 struct Marked {
@@ -73,7 +73,10 @@ impl Marked {
         for node in nodes {
             let server = &self.servers[*node];
             let has_marker = async || {
-                submit(server, add("x")).await;
+                if let Err(why) = patient(server).submit(add("x")).await {
+                    let all = join_all(self.servers.iter().map(|it| it.node().status())).await;
+                    panic!("{}: {why}: {all:#?}", self.protocol);
+                }
                 self.expected += " x";
                 let report = server.node().report().await.unwrap();
                 report.status.compacted > last && report.snapshot.size_bytes == Some(0)
@@ -173,6 +176,31 @@ async fn a_lost_or_outdated_database_heals_from_the_peers() {
         marked.compact(&[2]).await;
     };
     join_all(PROTOCOLS.map(|it| join_all([run(it, true), run(it, false)]))).await;
+}
+
+#[tokio::test]
+async fn a_node_that_forwards_nothing_heals_too() {
+    let mut marked = Marked::new(Protocol::Raft).await;
+    marked.servers[2].shutdown().await.unwrap();
+    marked.disks[2].lock().committed = Tables::default();
+    let node = configure(marked.cluster.node(3), Protocol::Raft);
+    let node = node.raft(|it| it.forward_proposals(false));
+    marked.servers[2] = start(node, &marked.disks[2]).await;
+    marked.assert_agreement().await;
+}
+
+#[tokio::test]
+async fn an_export_that_fails_does_not_end_the_compaction() {
+    let mut marked = Marked::new(Protocol::Raft).await;
+    let absent = follower(&marked.servers);
+    let others = [(absent + 1) % 3, (absent + 2) % 3];
+    marked.servers[absent].shutdown().await.unwrap();
+    marked.compact(&others).await;
+    (marked.disks.iter()).for_each(|disk| disk.lock().failing = "snapshot");
+    marked.restart(absent).await;
+    eventually(async || marked.count("snapshot") > 0).await;
+    marked.servers[absent].shutdown().await.unwrap();
+    marked.compact(&others).await;
 }
 
 #[tokio::test]
