@@ -38,6 +38,25 @@ pub(crate) async fn the_tables_of_845aac3e_are_continued(server: &mut TestServer
     free_lock(server).await;
 }
 
+pub(crate) async fn the_tables_of_33df8490_are_continued(server: &mut TestServer) {
+    let first_message = 0xd505_680b_b12d_4dd8_8abb_72e0_af01_8b70;
+    continue_tables(server, "33df8490", first_message).await;
+    change_log(server, 13_195_245_615_076_059_548, 2).await;
+    free_lock(server).await;
+    marked_table(server).await;
+}
+
+/// Only the comment tells a direct client that pooled clients with its path use another table.
+async fn marked_table(server: &TestServer) {
+    let tables = LockTables::default().schema();
+    let migration = format!("CREATE SCHEMA app; SET search_path = app; {tables}");
+    execute(server, &migration).await;
+    let direct = open(store(config(server).options("-c search_path=app")));
+    let refusal = direct.try_acquire("held", LONG).await;
+    execute(server, "DROP SCHEMA app CASCADE").await;
+    assert_fails(refusal, "this search_path use public.synod_locks");
+}
+
 async fn free_lock(server: &TestServer) {
     let locks = open(store(&config(server)));
     let free = locks.try_acquire("free", LONG).await.unwrap();

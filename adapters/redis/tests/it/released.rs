@@ -3,15 +3,16 @@
 use std::time::Duration;
 
 use synod_core::mem::ManualClock;
-use synod_limit::distributed::Outage;
-use synod_limit::{self as limit, Quota};
+use synod_limit::distributed::{Error, Outage};
+use synod_limit::{self as limit, Quota, Refused};
 use synod_lock::Token;
 use synod_lock::protocol::{Operation, Outcome};
+use synod_redis::LockSettings;
 use synod_testkit::recorded;
 
 use crate::limits::{in_virtual_time, limiter};
 use crate::process::Redis;
-use crate::support::{Direct, LONG, end_quarantine, owner, release, strict};
+use crate::support::{Direct, LONG, backend, end_quarantine, owner, release, strict};
 
 const PERIOD: Duration = Duration::from_hours(100 * 24);
 
@@ -36,6 +37,7 @@ pub(crate) async fn a_holder_keeps_its_lock_and_tokens_grow() {
     locks("d84831b1", Token(7_258_118_400_878_294)).await;
     locks("bb99846e", Token(7_258_118_401_250_646)).await;
     locks("845aac3e", Token(7_258_118_401_432_741)).await;
+    locks("33df8490", Token(7_258_118_400_524_510)).await;
 }
 
 async fn locks(commit: &str, token: Token) {
@@ -43,6 +45,23 @@ async fn locks(commit: &str, token: Token) {
     // The keys have the id of another server, as after a restart.
     end_quarantine(&redis.url()).await;
     let server = Direct::new(&redis.url());
+    renew_and_release(&server, token).await;
+    // The clock is earlier than the recorded token, so only the stored counter can exceed it.
+    let next = Token(token.0 + 1);
+    assert_eq!(server.take(owner(2, 1)).await, Ok(Some(next)));
+}
+
+/// A client would take a key that it cannot read for that of another library, and renew nothing.
+pub(crate) async fn a_holder_keeps_a_key_that_it_shares_with_other_libraries() {
+    let redis = restore("33df8490").await;
+    end_quarantine(&redis.url()).await;
+    let settings = LockSettings::default().max_ttl(LONG).lock_prefix("shared:");
+    let server = Direct::of(backend(&redis.url(), LONG).with(settings).unwrap());
+    renew_and_release(&server, Token(7_258_118_400_482_805)).await;
+    server.grant(owner(2, 1)).await;
+}
+
+async fn renew_and_release(server: &Direct, token: Token) {
     assert_eq!(server.take(owner(2, 0)).await, Ok(None));
 
     let mut holder = owner(1, 0);
@@ -50,9 +69,6 @@ async fn locks(commit: &str, token: Token) {
     let renewal = Operation::Renew { token, ttl: LONG };
     assert_eq!(server.ask(holder, renewal).await, Outcome::Granted(token));
     server.ask(holder, release()).await;
-    // The clock is earlier than the recorded token, so only the stored counter can exceed it.
-    let next = Token(token.0 + 1);
-    assert_eq!(server.take(owner(2, 1)).await, Ok(Some(next)));
 }
 
 pub(crate) async fn a_primary_misses_the_replica_that_it_has_had() {
@@ -61,9 +77,11 @@ pub(crate) async fn a_primary_misses_the_replica_that_it_has_had() {
     strict(&redis.url()).refuses(refusal).await;
     end_quarantine(&redis.url()).await;
 
-    // This count has the mark "stopped", which also binds a client with the default settings.
-    let redis = restore_replicas("845aac3e").await;
-    Direct::new(&redis.url()).refuses(refusal).await;
+    // These counts have the mark "stopped", which also binds a client with the default settings.
+    for release in ["845aac3e", "33df8490"] {
+        let redis = restore_replicas(release).await;
+        Direct::new(&redis.url()).refuses(refusal).await;
+    }
 }
 
 async fn restore_replicas(release: &str) -> Redis {
@@ -93,6 +111,7 @@ pub(crate) async fn limiters_keep_their_usage() {
     limits("d84831b1").await;
     limits("bb99846e").await;
     limits("845aac3e").await;
+    limits("33df8490").await;
 }
 
 async fn limits(release: &str) {
@@ -113,7 +132,7 @@ async fn limits(release: &str) {
 }
 
 pub(crate) async fn a_raised_bucket_keeps_its_mark() {
-    for release in ["d84831b1", "bb99846e", "845aac3e"] {
+    for release in ["d84831b1", "bb99846e", "845aac3e", "33df8490"] {
         let redis = restore(release).await;
         let store = in_virtual_time(&redis, &clock_for(&redis), ("", ""));
         let limiter = limiter(store, Quota::token_bucket(1000, PERIOD), Outage::Refuse);
@@ -124,9 +143,23 @@ pub(crate) async fn a_raised_bucket_keeps_its_mark() {
     }
 }
 
+pub(crate) async fn a_charged_bucket_keeps_its_debt() {
+    let redis = restore("33df8490").await;
+    let store = in_virtual_time(&redis, &clock_for(&redis), ("", ""));
+    let limiter = limiter(store, QUOTAS[0], Outage::Refuse);
+
+    // The debt of 15 units and the next unit take 160 days, of which a minute has passed.
+    let refusal = limiter.apply("di", limit::Operation::Take(1)).await;
+    let Err(Error::Refused(Refused::Wait(wait))) = refusal else {
+        panic!("{refusal:?}");
+    };
+    assert_eq!(wait.as_secs().div_ceil(86_400), 160);
+}
+
 pub(crate) async fn a_bucket_remembers_a_step_of_the_clock() {
     stepped_bucket("bb99846e").await;
     stepped_bucket("845aac3e").await;
+    stepped_bucket("33df8490").await;
 }
 
 async fn stepped_bucket(release: &str) {

@@ -1,5 +1,8 @@
 //! Directories and a backup that a release has written. Each recording says what it contains.
 
+mod built_in;
+
+use std::fmt::Display;
 use std::time::Duration;
 
 use futures::StreamExt as _;
@@ -22,15 +25,16 @@ use crate::fake::{Command, Disk};
 use crate::support::*;
 
 /// The releases with a recorded cluster, its file, and whether its nodes have names.
-const CLUSTERS: [(&str, &str, bool); 4] = [
+const CLUSTERS: [(&str, &str, bool); 5] = [
     ("4cfb0ae", "logs.txt", false),
     ("d84831b1", "named.txt", true),
     ("bb99846e", "named.txt", true),
     ("845aac3e", "named.txt", true),
+    ("33df8490", "named.txt", true),
 ];
 
 /// The releases with named nodes, durable states, stores and journals.
-pub(crate) const LATER: [&str; 3] = ["d84831b1", "bb99846e", "845aac3e"];
+pub(crate) const LATER: [&str; 4] = ["d84831b1", "bb99846e", "845aac3e", "33df8490"];
 
 /// So long that no unit returns during a test.
 const PERIOD: Duration = Duration::from_hours(100 * 24);
@@ -133,7 +137,7 @@ async fn a_directory_keeps_the_name_of_its_node() {
 /// The copy has a later start than its peers know, so only its own mark shows that it is older.
 #[tokio::test]
 async fn an_older_copy_abstains_until_it_has_caught_up() {
-    for release in ["bb99846e", "845aac3e"] {
+    for release in ["bb99846e", "845aac3e", "33df8490"] {
         abstains(release, "copy").await;
     }
 }
@@ -143,6 +147,7 @@ async fn an_older_copy_abstains_until_it_has_caught_up() {
 async fn a_node_with_a_cut_log_abstains_until_it_has_caught_up() {
     for name in ["cut", "marked"] {
         abstains("845aac3e", name).await;
+        abstains("33df8490", name).await;
     }
 }
 
@@ -164,7 +169,7 @@ async fn abstains(release: &str, name: &str) {
 
 #[tokio::test]
 async fn a_voter_with_most_of_the_weight_leads_alone() {
-    for release in ["bb99846e", "845aac3e"] {
+    for release in ["bb99846e", "845aac3e", "33df8490"] {
         weights(release).await;
     }
 }
@@ -181,11 +186,11 @@ async fn weights(release: &str) {
     .await;
 }
 
-fn database(recording: &str, id: u64) -> Disk {
+fn database(recording: &str, node: impl Display) -> Disk {
     let disk = Disk::default();
-    let rows = lines(recording, &format!("rows {id} "))[0].split(' ');
+    let rows = lines(recording, &format!("rows {node} "))[0].split(' ');
     disk.lock().committed.rows.extend(rows.map(String::from));
-    for record in lines(recording, &format!("record {id} ")) {
+    for record in lines(recording, &format!("record {node} ")) {
         let (key, value) = record.split_once('=').unwrap();
         let [key, value] = [key, value].map(|words| parse_words(words).into());
         disk.lock().committed.records.insert(key, value);
@@ -241,7 +246,7 @@ async fn durable_state(release: &str) {
 /// The founder would stop if the cluster had no origin, or one with another digest.
 #[tokio::test]
 async fn a_late_founder_with_the_imported_rows_is_accepted() {
-    join_clusters(["bb99846e", "845aac3e"].map(late_founder)).await;
+    join_clusters(["bb99846e", "845aac3e", "33df8490"].map(late_founder)).await;
 }
 
 async fn late_founder(release: &str) {
@@ -289,6 +294,7 @@ async fn holders_keep_their_locks_and_tokens_grow() {
         ("d84831b1", 4, 6),
         ("bb99846e", 4, 33),
         ("845aac3e", 4, 8),
+        ("33df8490", 4, 10),
     ];
     join_all(tokens.map(|(release, early, late)| locks(release, Token(early), Token(late)))).await;
 }
@@ -314,7 +320,7 @@ async fn locks(release: &str, early: Token, late: Token) {
 
 #[tokio::test]
 async fn limiters_keep_their_usage() {
-    join_all(["4cfb0ae", "d84831b1", "bb99846e", "845aac3e"].map(limits)).await;
+    join_all(["4cfb0ae", "d84831b1", "bb99846e", "845aac3e", "33df8490"].map(limits)).await;
 }
 
 async fn limits(release: &str) {

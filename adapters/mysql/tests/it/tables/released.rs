@@ -24,6 +24,11 @@ pub(crate) async fn the_tables_of_845aac3e_are_continued(stock: &mut Stock) {
     continue_tables(stock, "845aac3e", dead_letter, 0x5ff2_a1a0_b809_6e89).await;
 }
 
+pub(crate) async fn the_tables_of_33df8490_are_continued(stock: &mut Stock) {
+    let dead_letter = 0x45eb_f129_48aa_b543_936f_9d68_3f7e_4136;
+    continue_tables(stock, "33df8490", dead_letter, 0x712c_2b8f_17fa_9aea).await;
+}
+
 async fn continue_tables(stock: &mut Stock, release: &str, dead_letter: u128, counter: u128) {
     stock.run(&recorded!(release, "database.sql")).await;
     let tables = Tables::create(stock, DEFAULTS).await;
