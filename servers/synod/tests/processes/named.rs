@@ -6,7 +6,8 @@ use synod::{Protocol, ReadLevel, Server};
 
 use crate::pods::{Log, Pods};
 use crate::support::{
-    PATIENCE, Site, all_ready, assert_says, fails_with, free_address, on_all, refuses, serve,
+    PATIENCE, Site, all_ready, assert_says, fails_with, free_address, on_all, on_each_log, patient,
+    refuses, serve,
 };
 
 #[tokio::test]
@@ -238,6 +239,32 @@ async fn one_call_recovers_from_the_survivor_of_two_lost_volumes() {
         pods.stop(2).await;
         pods.start(2);
         assert_eq!(pods.ready(2).await.client().query("a").await, Ok(2));
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_withdrawn_recovery_keeps_the_writes_that_the_survivor_lacks() {
+    on_each_log(|protocol| async move {
+        let mut pods = Pods::with_data(protocol).await;
+        pods.stop(2).await;
+        assert_eq!(patient(pods.ready(0).await).submit("a".into()).await, Ok(2));
+        let aside = [0, 1].map(|k| pods.data(k).with_extension("aside"));
+        for (k, aside) in aside.iter().enumerate() {
+            pods.stop(k).await;
+            std::fs::rename(pods.data(k), aside).unwrap();
+        }
+        (0..3).for_each(|k| pods.start(k));
+        pods.order_recovery(2).await;
+
+        std::fs::remove_file(pods.data(2).join("recover")).unwrap();
+        for (k, aside) in aside.iter().enumerate() {
+            pods.abort(k).await;
+            std::fs::rename(aside, pods.data(k)).unwrap();
+        }
+        pods.found().await;
+        pods.votes(2, 3).await;
+        assert_eq!(patient(pods.ready(2).await).query("a").await, Ok(2));
     })
     .await;
 }

@@ -171,14 +171,27 @@ impl Pods {
         std::fs::remove_dir_all(self.data(k)).unwrap();
     }
 
-    /// Orders the recovery from pod `k` as soon as it accepts that, and restarts it.
+    /// Ends pod `k` while it waits in its start, and deletes its directory.
+    pub(crate) async fn abort(&mut self, k: usize) {
+        self.starting.remove(&k).unwrap().abort();
+        let is_free = |address| std::net::TcpListener::bind(address).is_ok();
+        eventually(async || self.addresses[k].iter().all(is_free)).await;
+        eventually(async || std::fs::remove_dir_all(self.data(k)).is_ok()).await;
+    }
+
+    /// Orders the recovery from pod `k`, and restarts it.
     pub(crate) async fn recover(&mut self, k: usize) {
+        self.order_recovery(k).await;
+        self.start(k);
+    }
+
+    /// Orders the recovery from pod `k` as soon as it accepts that, and waits until it has stopped.
+    pub(crate) async fn order_recovery(&mut self, k: usize) {
         let survivor = self.started(k).await.node().node().0;
         let admin = self.admin(k);
         eventually(async || admin.recover(survivor).await.is_ok()).await;
 
         self.started(k).await.stopped().await.unwrap();
-        self.start(k);
     }
 
     /// Waits until pod `k` votes, and the cluster has `count` members.

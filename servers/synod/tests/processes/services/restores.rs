@@ -1,4 +1,4 @@
-//! The services after a restore, and in a cluster that takes the place of a lost one.
+//! The services after a restore or a recovery, and in a cluster that takes the place of a lost one.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -9,11 +9,15 @@ use synod::id::{Layout, Seats, Segments, TokioClock};
 use synod::lock::{Locks, Token};
 use synod::store::Store as _;
 use synod::{Client, RestoreOptions, Server};
+use synod_testkit::recording::{pack, unpack};
 use synod_testkit::wait::eventually;
 
 use super::{HOUR, SECOND, try_lock, with_all};
 use crate::fake::{Command, Disk};
-use crate::support::{Counters, PATIENCE, Site, assert_says, open_locks, patient, serve, soon};
+use crate::pods::Pods;
+use crate::support::{
+    Counters, PATIENCE, Site, assert_says, on_all, open_locks, patient, serve, soon,
+};
 
 async fn founded() -> (Site, Server<Counters>) {
     let site = Site::new(1);
@@ -140,6 +144,48 @@ async fn after_a_restore_locks_and_ids_wait_for_the_grants_that_it_has_lost() {
         ids.next().unwrap();
     };
     soon(async { tokio::join!(lock, ids) }).await;
+}
+
+/// The second round uses the same copy again, as after a first attempt that was given up.
+#[tokio::test]
+async fn a_recovery_from_a_cold_copy_repeats_no_id_and_fences_the_former_holder() {
+    on_all(|protocol| async move {
+        let mut pods = Pods::new(protocol);
+        pods.adjust = Box::new(with_all);
+        pods.found().await;
+        pods.joins = true;
+        next_ticket(&patient(pods.ready(0).await)).await;
+        for k in [1, 2, 0] {
+            pods.stop(k).await;
+        }
+        let copy = pack("p0", &pods.data(0));
+
+        pods.found().await;
+        let client = patient(pods.ready(1).await);
+        let mut lost_ticket = next_ticket(&client).await;
+        let mut lost = try_lock(&client, "job", 1, SECOND).await.unwrap();
+        for round in 0..2 {
+            for k in 0..3 {
+                pods.empty(k).await;
+            }
+            unpack(&copy, "p0", &pods.data(0));
+            (0..3).for_each(|k| pods.start(k));
+            pods.recover(0).await;
+            pods.votes(1, 3).await;
+
+            let client = patient(pods.ready(1).await);
+            let ticket = next_ticket(&client).await;
+            assert!(ticket >= lost_ticket + 1000, "{ticket} after {lost_ticket}");
+            let lock = async || try_lock(&client, "job", 2 + round, SECOND).await;
+            eventually(async || lock().await.is_some()).await;
+            let fence = lock().await.unwrap();
+            assert!(fence.token() > lost.token(), "{fence:?} after {lost:?}");
+            assert_says(client.submit_fenced(&lost, "a".into()).await, "no longer");
+            lost_ticket = ticket;
+            lost = fence;
+        }
+    })
+    .await;
 }
 
 #[tokio::test]
