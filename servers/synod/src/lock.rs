@@ -62,8 +62,8 @@
 //! # Ok(()) }
 //! ```
 //!
-//! A restored [`LockService`] has greater tokens, but lacks the leases after the backup. Wait for the
-//! longest time-to-live before you start it.
+//! A restored or recovered [`LockService`] has greater tokens, but may lack the latest leases. Wait
+//! for the longest time-to-live before you start it.
 //!
 //! # Upgrades
 //!

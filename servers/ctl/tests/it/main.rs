@@ -6,4 +6,5 @@ mod checks;
 mod locks;
 mod names;
 mod own_storage;
+mod recovery;
 mod support;

@@ -1,9 +1,14 @@
 //! Empty directories, foreign data, and lists of servers that change.
 
 use std::fs;
+use std::path::Path;
 
+use synod::core::replication::Recoverable as _;
+use synod::node::wal::{self, WalConfig};
+use synod::zab::Zab;
 use synod_keeper::{Config, Error, Keeper};
 use synod_testkit::capture::Capture;
+use synod_testkit::recording::{pack, unpack};
 use synod_testkit::texts::{assert_fails, assert_says};
 use synod_testkit::trials;
 use synod_testkit::wait::eventually;
@@ -24,6 +29,26 @@ fn waits_and_says(config: Config, text: &str) {
         }
         keeper.shutdown().await.unwrap();
     });
+}
+
+/// Recovers the ensemble from a running server.
+fn recover(ensemble: &mut Ensemble, survivor: u64) {
+    // A request lapses if the empty servers take too long to call.
+    let request = ensemble.directory(survivor).join("recover");
+    until(|| {
+        fs::write(&request, "").unwrap();
+        ensemble.has_stopped(survivor).then_some(())
+    });
+    ensemble.stop(survivor);
+    drop(fs::remove_file(request));
+    ensemble.start(survivor);
+}
+
+/// Does the work of `synod-ctl log recover`.
+fn order_recovery(directory: &Path) {
+    let log = wal::inspect(directory, WalConfig::default()).unwrap();
+    let stored = Zab::examine(log.contents()).unwrap().unwrap();
+    synod::order_recovery(directory, &stored).unwrap();
 }
 
 #[test]
@@ -106,21 +131,62 @@ fn an_empty_majority_founds_nothing_beside_data_and_the_survivor_recovers_on_req
     ensemble.start(1);
     waits_and_says(ensemble.config(2), "see \"A lost disk\"");
     (2..=3).for_each(|id| ensemble.start(id));
-    // A request lapses if the empty servers take too long to call.
-    let request = ensemble.directory(1).join("recover");
-    until(|| {
-        fs::write(&request, "").unwrap();
-        ensemble.has_stopped(1).then_some(())
-    });
-    ensemble.stop(1);
-    drop(fs::remove_file(request));
-    ensemble.start(1);
+    recover(&mut ensemble, 1);
     assert_eq!(data(&mut ensemble.client(3), "/first"), b"1");
 
     ensemble.stop(1);
     ensemble.listed.retain(|id, _| *id == 1);
     let alone = runtime().block_on(Keeper::start(ensemble.config(1)));
     assert_fails(alone, "has the data of an ensemble");
+}
+
+#[test]
+fn a_recovery_from_a_copy_ends_the_sessions_and_repeats_no_zxid() {
+    for participants in [&[1][..], &[1, 2]] {
+        let mut ensemble = Ensemble::started(participants, "");
+        let mut holder = ensemble.client(1);
+        put(&mut holder, "/first", "1");
+        ensemble.stop(1);
+        let data_directory = ensemble.directory(1).join("synod");
+        let copy = pack("synod", &data_directory);
+        ensemble.start(1);
+        let mut lost = ensemble.client(1);
+        (0..10).for_each(|number| put(&mut lost, &format!("/lost{number}"), ""));
+
+        participants.iter().for_each(|id| ensemble.empty(*id));
+        unpack(&copy, "synod", &data_directory);
+        ensemble.settings = "synod.join=true".into();
+        if participants == [1] {
+            order_recovery(&data_directory);
+            ensemble.start(1);
+        } else {
+            participants.iter().for_each(|id| ensemble.start(*id));
+            recover(&mut ensemble, 1);
+        }
+        let mut reader = ensemble.client(1);
+        assert_eq!(data(&mut reader, "/first"), b"1");
+        assert!(reader.last_zxid > lost.last_zxid);
+        let resumed = holder.resume(ensemble.address(1)).unwrap();
+        assert_eq!(resumed.session.session.0, 0);
+    }
+}
+
+#[test]
+fn an_ensemble_shrinks_to_one_server_by_way_of_an_observer() {
+    let mut ensemble = Ensemble::started(&[1, 2], "standaloneEnabled=false");
+    put(&mut ensemble.client(2), "/first", "1");
+    ensemble.listed.insert(2, ":observer");
+    for id in [2, 1] {
+        ensemble.stop(id);
+        ensemble.start(id);
+        ensemble.ready(id);
+    }
+    until(|| metric(ensemble.address(1), "quorum_size").filter(|count| count == "1"));
+    ensemble.stop(2);
+    ensemble.listed.remove(&2);
+    ensemble.stop(1);
+    ensemble.start(1);
+    assert_eq!(data(&mut ensemble.client(1), "/first"), b"1");
 }
 
 #[test]

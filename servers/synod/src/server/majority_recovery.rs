@@ -22,7 +22,7 @@ use synod_store::system::{remove_file, sync_directory};
 use synod_zab::Zab;
 
 use super::builder::Settings;
-use super::directory::{log_files, of_directory, read_announcement, stored_wording};
+use super::directory::{log_files, of_directory, stored_wording};
 use super::event::Event;
 use super::own_storage;
 use super::protocol::{ProtocolConfig, examine};
@@ -68,14 +68,14 @@ pub fn order_recovery(directory: &Path, node: &StoredNode) -> Result<(), String>
             labels.list(&node.voters)
         ));
     }
+    // A second order would delete the backup from which an interrupted recovery continues.
+    if Step::Rebuild.order(directory).is_some() {
+        return Ok(());
+    }
     let data = DataDirectory {
         path: directory.into(),
         memory: None,
     };
-    if read_announcement(&data).is_none_or(|it| it.own.name.is_none()) {
-        let why = "this node has no name; make a backup from its directory, and restore that";
-        return Err(why.into());
-    }
     let order = Order {
         survivor: node.node,
         emptied: Vec::new(),

@@ -204,8 +204,9 @@ fn recover(
     storage: Arc<dyn LogStorage>,
     engine: Engine,
 ) -> Result<(Settings, PendingBuilders, Restored, Engine), StartError> {
-    if settings.name.is_none() {
-        let why = "it has an order to recover a cluster of named nodes; start it with its name";
+    // Only names identify the emptied nodes, so a numbered node can recover only itself.
+    if settings.name.is_none() && (settings.id != order.survivor || !order.emptied.is_empty()) {
+        let why = "it has an order to recover as another node; start it with its name or its id";
         return Err(StartError::directory(&settings.data, why));
     }
     settings.id = order.survivor;
@@ -275,7 +276,8 @@ fn check_database(engine: &Engine, log: &Restored, settings: &Settings) -> Resul
     }
     let why = format!(
         "{LOG_ENDS} {last}, and the database has applied entry {applied}; \
-         correct the path of either, or delete the database, which the cluster then rebuilds"
+         correct the path of either, or move the database aside; do not delete it, because it may \
+         have the only copy of the latest writes"
     );
     Err(StartError::directory(&settings.data, why))
 }

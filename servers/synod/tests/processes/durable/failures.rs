@@ -109,6 +109,8 @@ async fn a_database_that_does_not_belong_to_the_log_is_refused() {
         let text = "its log ends at entry 0, and the database has applied entry";
         assert_says(refusal(emptied).await, text);
     }
+    // No other node has the data of this database.
+    assert_says(refusal(cluster.node(1)).await, "do not delete");
     assert_eq!(disk.lock().committed, before);
 }
 

@@ -1,0 +1,101 @@
+//! The command `log recover`.
+
+use std::fs;
+use std::time::Duration;
+
+use synod::lock::{Fence, Locks};
+use synod::{BuiltIn, Protocol, Server, ServerBuilder};
+use synod_testkit::recording::{pack, unpack};
+use synod_testkit::texts::assert_fails;
+
+use crate::support::{Cluster, Sum};
+
+const RECOVER: &str = "log recover --data 0 --accept-data-loss";
+
+/// Starts the only voter, and adds 1 under a lock. The `lost` fence must add nothing. Returns the
+/// new fence, and the sum.
+fn add_one(cluster: &Cluster, node: ServerBuilder, lost: Option<&Fence>) -> (Fence, u64) {
+    cluster.runtime.block_on(async {
+        let server = node.service(BuiltIn::Locks).start(Sum::default());
+        let server = server.await.unwrap();
+        let client = server.client();
+        let locks = Locks::start(client.locks()).unwrap();
+        let held = locks.acquire("job", Duration::from_secs(2)).await.unwrap();
+        let fence = held.fence().clone();
+        client.submit_fenced(&fence, 1).await.unwrap();
+        if let Some(lost) = lost {
+            assert!(fence.token() > lost.token(), "{fence:?} after {lost:?}");
+            assert_fails(client.submit_fenced(lost, 1).await, "no longer");
+        }
+        held.release().await.unwrap();
+        let sum = client.query(&()).await.unwrap();
+        server.shutdown().await.unwrap();
+        (fence, sum)
+    })
+}
+
+fn numbered(cluster: &Cluster, id: u64) -> ServerBuilder {
+    let peers = format!("{id}={}", cluster.nodes[0].peer_address);
+    let node = Server::builder("orders", id).peers(peers).found(true);
+    node.data(cluster.dir.path().join("0"))
+}
+
+fn return_from_a_copy(protocol: Protocol, builder: fn(&Cluster) -> ServerBuilder) {
+    let cluster = Cluster::new();
+    let node = || builder(&cluster).protocol(protocol);
+    let data = cluster.dir.path().join("0");
+    add_one(&cluster, node(), None);
+    let copy = pack("0", &data);
+    let (lost, _) = add_one(&cluster, node(), None);
+    fs::remove_dir_all(&data).unwrap();
+    unpack(&copy, "0", &data);
+
+    for _ in 0..2 {
+        cluster.says(RECOVER, 0, "becomes a new cluster at its next start");
+    }
+    let start = numbered(&cluster, 2).protocol(protocol);
+    let start = cluster.runtime.block_on(start.start(Sum::default()));
+    assert_fails(start, "start it with its name or its id");
+    assert_eq!(add_one(&cluster, node(), Some(&lost)).1, 2);
+    assert!(!data.join("recover").exists());
+}
+
+#[test]
+fn the_only_voter_returns_from_a_copy_with_greater_tokens() {
+    std::thread::scope(|scope| {
+        for protocol in [Protocol::Raft, Protocol::MultiPaxos, Protocol::Zab] {
+            scope.spawn(move || return_from_a_copy(protocol, |it| it.builder(0, 1)));
+        }
+        scope.spawn(|| return_from_a_copy(Protocol::Raft, |it| numbered(it, 1)));
+    });
+}
+
+#[test]
+fn a_recovery_needs_consent_and_the_stopped_only_voter() {
+    let (cluster, servers) = Cluster::found();
+    cluster.says(RECOVER, 1, "stop its node first");
+    cluster.runtime.block_on(servers[0].shutdown()).unwrap();
+    fs::create_dir(cluster.dir.path().join("empty")).unwrap();
+    for (arguments, code, words) in [
+        ("0", 2, "--accept-data-loss"),
+        ("0 --accept-data-loss", 1, "`members recover`"),
+        ("empty --accept-data-loss", 1, "cannot read the log"),
+        ("missing --accept-data-loss", 1, "cannot read the log"),
+    ] {
+        cluster.says(&format!("log recover --data {arguments}"), code, words);
+    }
+    for path in ["0/recover", "empty/recover", "missing"] {
+        assert!(!cluster.dir.path().join(path).exists(), "{path}");
+    }
+}
+
+#[test]
+fn a_repeated_order_keeps_the_backup_of_a_recovery_that_has_begun() {
+    let cluster = Cluster::new();
+    add_one(&cluster, cluster.builder(0, 1), None);
+    cluster.says(RECOVER, 0, "becomes a new cluster");
+    let backup = cluster.dir.path().join("0/recover.backup");
+    fs::write(&backup, "state").unwrap();
+    cluster.says(RECOVER, 0, "becomes a new cluster");
+    assert!(backup.exists());
+}
