@@ -112,6 +112,8 @@ const FOREIGN: &[&str] = &[
     "md5",
     "thiserror",
     "tracing",
+    // The identity of a file on Windows.
+    "winapi-util",
     "xxhash-rust",
 ];
 

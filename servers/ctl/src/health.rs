@@ -178,7 +178,9 @@ pub(crate) fn warnings(reports: &Reports, names: &Names) -> Vec<String> {
             warn("has almost no room on its disk, and refuses commands while it leads");
         }
         if details.counter("directory_gone") == Some(1) {
-            warn("has lost its data directory, and stores nothing: put it back, or see its log");
+            warn(
+                "has lost its data directory, and stores nothing: keep it running, and see its log",
+            );
         } else if details.counter("disk_damaged") == Some(1) {
             warn("has a damaged or deleted file: keep it running, and see its log");
         }

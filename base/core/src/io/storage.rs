@@ -90,10 +90,12 @@ pub enum StorageDamage {
     #[error("{0}; keep the node running: it replaces the file by a snapshot after its next entry")]
     Unreadable(String),
     /// The next start will not find the files of the storage. While this lasts, the node begins no
-    /// write, and so acknowledges no entry and grants no vote.
+    /// write, and so acknowledges no entry and grants no vote. The storage may hold a write that is
+    /// under way until it is back, and a driver that ends does not wait for that write.
     #[error(
-        "{0}, so a restart loses the data of this node, and it stores nothing more: put the \
-         directory back, or take a backup and replace the node"
+        "{0}, so a restart loses the data of this node, and it stores nothing more: if the \
+         directory was renamed, rename it back; a copy may lack acknowledged writes, so otherwise \
+         keep the node running until you have a backup, and then replace the node"
     )]
     Gone(String),
 }

@@ -14,7 +14,7 @@ use std::sync::Mutex;
 use bytes::{Bytes, BytesMut};
 
 use super::journaled::Journaled;
-use crate::io::{LogStorage, Storage, StorageError};
+use crate::io::{LogStorage, Storage, StorageDamage, StorageError};
 use crate::machine::{Batch, LogIndex, StorageId};
 use crate::replicated_log::{
     Entries, Entry, LogDisposition, LogLoad, LogLoaded, LogRecord, Restored, SnapshotId,
@@ -111,6 +111,10 @@ impl<R: Journaled> Storage for Journal<R> {
 
     async fn load(&self, never: Infallible) -> Result<Option<Infallible>, StorageError> {
         match never {}
+    }
+
+    fn damage(&self) -> Option<StorageDamage> {
+        self.storage.damage()
     }
 }
 

@@ -9,12 +9,14 @@ use alloc::collections::VecDeque;
 use core::future::poll_fn;
 use core::mem;
 use core::task::{Context, Poll};
+use core::time::Duration;
 
 use futures::StreamExt as _;
 use futures::future::BoxFuture;
-use synod_core::io::{Delivery, StorageError};
+use synod_core::io::{Delivery, StorageDamage, StorageError};
 use synod_core::machine::{Batch, Envelope, LoadId, OutputSink, WriteId};
 use synod_core::{Clock, Instant, Machine, Storage, Transport};
+use synod_time::timeout;
 
 use super::NodeError;
 use super::app::{App, Flow, Traffic};
@@ -26,6 +28,9 @@ const ROUNDS: usize = 8;
 
 /// The most outputs in one round. Further outputs follow in the next round, after new inputs.
 const OUTPUTS: usize = 4096;
+
+/// The time after which a driver that ends asks again whether its last write can complete.
+const RECHECK: Duration = Duration::from_millis(100);
 
 /// The write under way; there is at most one.
 struct Write<'a> {
@@ -311,8 +316,8 @@ where
         earliest.is_some_and(|at| self.timer.poll(cx, self.clock, at))
     }
 
-    /// Completes the write under way, unless the storage has failed, and tells the app that the
-    /// driver has ended. An unfinished write could leave a part of its records on the disk.
+    /// Completes the write under way, unless the storage has failed or is gone, and tells the app
+    /// that the driver has ended. An unfinished write could leave a part of its records on the disk.
     async fn end(mut self, result: Result<(), NodeError>) -> Result<(), NodeError> {
         let failed = matches!(result, Err(NodeError::Storage(_)));
         if result.is_err() {
@@ -320,8 +325,16 @@ where
         }
         let write = mem::take(&mut self.write);
         let result = match write {
-            Some(write) if !failed => {
-                let written = write.done.await;
+            Some(mut write) if !failed => {
+                let written = loop {
+                    match timeout(self.clock, RECHECK, &mut write.done).await {
+                        Ok(written) => break written,
+                        Err(_) if matches!(self.storage.damage(), Some(StorageDamage::Gone(_))) => {
+                            break Ok(());
+                        }
+                        Err(_) => {}
+                    }
+                };
                 result.and_then(|()| written.map_err(NodeError::Storage))
             }
             _ => result,

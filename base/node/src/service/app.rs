@@ -16,6 +16,7 @@ use synod_core::{Instant, NodeId, Refusal, ReplicatedLog, Role};
 use super::export::Exporter;
 use super::repair::is_covered;
 use super::shutdown::Shutdown;
+use super::slow_disk::SlowDisk;
 use super::snapshots::Ended;
 use super::state::{Service, StateMachinePhase};
 use crate::NodeError;
@@ -29,6 +30,9 @@ use crate::sync::lock;
 
 /// The most requests that one round takes.
 const REQUESTS: usize = 4096;
+
+/// The age of a write from which each round asks the storage whether it is gone.
+const OVERDUE: Duration = Duration::from_millis(100);
 
 impl<L> App<L> for Service<'_, L>
 where
@@ -76,6 +80,13 @@ where
         #[cfg(feature = "metrics")]
         if let Some(exporter) = &mut self.exporter {
             exporter.poll(now);
+        }
+        // A storage that is gone holds the write under way, and no review would follow it.
+        if self.monitor.disk.is_older(now, OVERDUE)
+            && matches!((self.damage)(), Some(StorageDamage::Gone(_)))
+        {
+            self.monitor.disk = SlowDisk::default();
+            self.review_budget(log, now);
         }
         if let Some(event) = self.monitor.disk.poll(now) {
             self.shared.events.emit(|| event);

@@ -37,6 +37,11 @@ impl SlowDisk {
         event
     }
 
+    /// Returns whether a write has been under way for `age`.
+    pub(super) fn is_older(&self, now: Instant, age: Duration) -> bool {
+        self.writing_since.is_some_and(|since| now >= since + age)
+    }
+
     /// Returns an event if a slow period begins or ends.
     pub(super) fn poll(&mut self, now: Instant) -> Option<NodeEvent> {
         let age = now.since(self.writing_since.unwrap_or(now));

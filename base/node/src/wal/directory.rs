@@ -152,4 +152,13 @@ pub trait File: fmt::Debug + Send + Sync {
 
     /// Drops the file from any cache, so that the next read checks the disk. The default does nothing.
     fn evict(&self) {}
+
+    /// Returns whether the next start would find this open file under `name`. A copy with the same
+    /// contents is another file. The default is `None`, which means that the answer is unknown.
+    ///
+    /// A file that wraps another one should forward this call. Otherwise a [`Wal`](super::Wal) can
+    /// take an exact copy for its own directory, and fails if it needs a directory that is gone.
+    fn is_in_place(&self, _name: &str) -> Option<bool> {
+        None
+    }
 }

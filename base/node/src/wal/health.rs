@@ -2,19 +2,20 @@
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
+use core::sync::atomic::Ordering::Relaxed;
 use std::io;
 use std::sync::Mutex;
 
 use synod_core::io::{StorageDamage, StorageError};
 
 use super::engine::Engine;
-use super::format::{FileName, damage_of};
-use super::log_files::LogFile;
+use super::format::{FileName, WATERMARK, damage_of};
+use super::log_files::{LogDirectory, LogFile};
 use super::shared::Shared;
 use super::watermark::{Mark, Watermark};
 use crate::sync::lock;
 
-/// The bytes at the end of the log by which it is told from a copy.
+/// The bytes at the end of the log by which it is told from a copy that has overwritten it.
 const COMPARED: u64 = 64;
 
 /// The known damage of a log. Clones share it. No thread holds its lock while it waits for the disk.
@@ -23,17 +24,19 @@ pub(super) struct Health(Arc<Mutex<Findings>>);
 
 #[derive(Default)]
 struct Findings {
-    /// The directory, while the end of its log is in doubt, and while it is deleted or replaced.
+    /// The directory, while the end of its log is in doubt.
     cut: Option<String>,
-    gone: Option<String>,
+    /// Whether the contents of the directory are not those of this log.
+    is_foreign: bool,
     /// The first damaged file, and its damage.
     unreadable: Option<(String, String)>,
 }
 
 impl Health {
-    pub(super) fn damage(&self) -> Option<StorageDamage> {
+    pub(super) fn damage(&self, dir: &LogDirectory) -> Option<StorageDamage> {
         let found = lock(&self.0);
-        if let Some(place) = &found.gone {
+        if found.is_foreign || dir.presence.is_gone.load(Relaxed) {
+            let place = dir.place("");
             return Some(StorageDamage::Gone(format!(
                 "{place} was deleted or replaced"
             )));
@@ -77,9 +80,12 @@ impl Health {
         };
         let needed = Shared::lock(&engine.shared)?.files();
 
-        // A copy of the directory has the same names, but not the latest watermark.
+        // A copy that has overwritten the open files has their identity, but an older watermark.
         let written = (engine.owner.log, engine.next.previous());
-        let mark = Watermark::read(&dir, engine.owner.group, &names)?;
+        let mark = match engine.watermark.file.has_lost(WATERMARK) {
+            true => Mark::Absent,
+            false => Watermark::read(&dir, engine.owner.group, &names)?,
+        };
         let present = BTreeSet::from_iter(names.iter().map(|it| FileName::parse(it)));
         let missing = needed.iter().find(|it| !present.contains(&Some(**it)));
         let is_whole = missing.is_none() && is_tail_in_place(engine)?;
@@ -94,7 +100,7 @@ impl Health {
         }
 
         let mut found = lock(&self.0);
-        found.gone = (!is_ours).then(|| dir.place(""));
+        found.is_foreign = !is_ours;
         let place_of = |name: &FileName| dir.place(&name.to_string());
         found
             .unreadable
@@ -117,12 +123,22 @@ impl Health {
     }
 }
 
-/// Returns whether the name of the newest segment leads to the last bytes that were written.
+/// Tells the directory of `engine` by which files it is recognised. Call it after either may have
+/// been replaced, and before obsolete segments are deleted.
+pub(super) fn note_files(engine: &Engine) {
+    let tail = Arc::clone(&engine.tail.file.file);
+    let watermark = Arc::clone(&engine.watermark.file.file);
+    *lock(&engine.dir.presence.written) = Some((engine.tail.seq, tail, watermark));
+}
+
+/// Returns whether the name of the newest segment leads to its open file, and to the last bytes
+/// that were written.
 fn is_tail_in_place(engine: &Engine) -> Result<bool, StorageError> {
     let tail = &engine.tail;
-    let named = engine.dir.open(&FileName::Segment(tail.seq).to_string())?;
+    let name = FileName::Segment(tail.seq).to_string();
+    let named = engine.dir.open(&name)?;
     let len = tail.end.min(COMPARED);
     let read = |file: &LogFile| file.read(tail.end - len, len as usize);
     let found = read(&named)?;
-    Ok(found.len() as u64 == len && found == read(&tail.file)?)
+    Ok(!tail.file.has_lost(&name) && found.len() as u64 == len && found == read(&tail.file)?)
 }

@@ -8,6 +8,7 @@ use bytes::BytesMut;
 use synod_core::io::StorageError;
 
 use super::directory::{Directory, DirectoryLock, File};
+use super::presence::Presence;
 
 /// The counters of a log since it was opened.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -57,6 +58,7 @@ impl Counters {
 pub(super) struct LogDirectory {
     pub(super) directory: Arc<dyn Directory>,
     pub(super) counters: Arc<Counters>,
+    pub(super) presence: Arc<Presence>,
 }
 
 impl LogDirectory {
@@ -64,6 +66,7 @@ impl LogDirectory {
         Self {
             directory,
             counters: Arc::default(),
+            presence: Arc::default(),
         }
     }
 
@@ -78,29 +81,30 @@ impl LogDirectory {
     }
 
     pub(super) fn create(&self, name: &str) -> Result<LogFile, StorageError> {
-        let file = self.directory.create(name);
+        let file = self.presence.run(|| self.directory.create(name));
         file.map(|file| self.handle(name, file))
             .map_err(|e| self.failed("create", name, &e))
     }
 
     pub(super) fn open(&self, name: &str) -> Result<LogFile, StorageError> {
-        let file = self.directory.open(name);
+        let file = self.presence.run(|| self.directory.open(name));
         file.map(|file| self.handle(name, file))
             .map_err(|e| self.failed("open", name, &e))
     }
 
     pub(super) fn open_direct(&self, name: &str) -> Option<LogFile> {
+        self.presence.wait().ok()?;
         Some(self.handle(name, self.directory.open_direct(name)?))
     }
 
     pub(super) fn rename(&self, from: &str, to: &str) -> Result<(), StorageError> {
-        let renamed = self.directory.rename(from, to);
+        let renamed = self.presence.run(|| self.directory.rename(from, to));
         renamed.map_err(|e| self.failed("rename", from, &e))
     }
 
     /// Removes a file if it exists. A crash may have undone an earlier removal, or not.
     pub(super) fn remove(&self, name: &str) -> Result<(), StorageError> {
-        match self.directory.remove(name) {
+        match self.presence.run(|| self.directory.remove(name)) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => {
                 Err(self.failed("remove", name, &error))
             }
@@ -109,7 +113,7 @@ impl LogDirectory {
     }
 
     pub(super) fn sync(&self) -> Result<(), StorageError> {
-        let synced = self.directory.sync_dir();
+        let synced = self.presence.run(|| self.directory.sync_dir());
         synced.map_err(|e| self.failed("sync directory", "", &e))
     }
 
@@ -141,7 +145,7 @@ impl LogDirectory {
 /// An open file of the log.
 #[derive(Clone, Debug)]
 pub(super) struct LogFile {
-    file: Arc<dyn File>,
+    pub(super) file: Arc<dyn File>,
     place: Arc<str>,
     counters: Arc<Counters>,
 }
@@ -204,6 +208,11 @@ impl LogFile {
             offset,
             what: what.into(),
         }
+    }
+
+    /// Returns whether `name` is known to lead to another file, or to none.
+    pub(super) fn has_lost(&self, name: &str) -> bool {
+        self.file.is_in_place(name) == Some(false)
     }
 
     pub(super) fn place(&self) -> &str {

@@ -37,6 +37,9 @@
 //!   numbers have no gaps.
 //! - A [`Wal`] outlives a failed read, and reports it as [`damage`](synod_core::Storage::damage). It
 //!   reads its files in the background, and checks every second that they still exist.
+//! - While its directory is deleted, moved or replaced by a copy, the calls of a [`Wal`] wait, and
+//!   it reports [`StorageDamage::Gone`](synod_core::io::StorageDamage::Gone). It continues if a
+//!   rename brings its open files back, and never on a copy. It may take a second to notice.
 //! - Only one process at a time can open a log. Others get
 //!   [`StorageError::InUse`](synod_core::io::StorageError::InUse).
 //! - A start reads the log in small parts. It keeps the index, the configurations and at most
@@ -138,6 +141,7 @@ mod log_files;
 mod open_segments;
 mod os_directory;
 mod planted;
+mod presence;
 mod recover;
 mod replay;
 mod report;

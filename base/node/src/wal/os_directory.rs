@@ -21,6 +21,8 @@ use super::system;
 #[derive(Clone, Debug)]
 pub struct OsDirectory {
     directory: PathBuf,
+    /// The path with its symbolic links, which the next start will follow.
+    given: PathBuf,
     reserve: Arc<Reserve>,
 }
 
@@ -39,7 +41,11 @@ impl OsDirectory {
         let directory = files::resolve(path)?;
         let reserve = Reserve::shared();
         sync_names(&directory, &existing, &reserve)?;
-        Ok(Self { directory, reserve })
+        Ok(Self {
+            directory,
+            given: std::path::absolute(path)?,
+            reserve,
+        })
     }
 
     fn open_file(&self, name: &str, options: &OpenOptions) -> io::Result<fs::File> {
@@ -47,8 +53,10 @@ impl OsDirectory {
         retry_in_use(|| self.reserve.open(|| options.open(&path)))
     }
 
-    fn file(&self, file: fs::File) -> Arc<dyn File> {
+    fn file(&self, name: &str, file: fs::File) -> Arc<dyn File> {
         Arc::new(OsFile {
+            has_identity: system::leads_to(&self.directory.join(name), &file).unwrap_or(true),
+            directory: self.clone(),
             file,
             _refill: Refill(Arc::clone(&self.reserve)),
         })
@@ -105,17 +113,17 @@ impl Directory for OsDirectory {
 
     fn create(&self, name: &str) -> io::Result<Arc<dyn File>> {
         let file = self.open_file(name, Self::options().create(true).truncate(true))?;
-        Ok(self.file(file))
+        Ok(self.file(name, file))
     }
 
     fn open(&self, name: &str) -> io::Result<Arc<dyn File>> {
         let file = self.open_file(name, &Self::options())?;
-        Ok(self.file(file))
+        Ok(self.file(name, file))
     }
 
     fn open_direct(&self, name: &str) -> Option<Arc<dyn File>> {
         // The log works without this descriptor, so it takes none from the reserve.
-        system::open_direct(&self.directory.join(name)).map(|file| self.file(file))
+        system::open_direct(&self.directory.join(name)).map(|file| self.file(name, file))
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
@@ -160,6 +168,7 @@ impl ReadOnlyDirectory {
     pub(super) fn new(path: &Path) -> Self {
         Self(OsDirectory {
             directory: path.into(),
+            given: path.into(),
             reserve: Reserve::shared(),
         })
     }
@@ -180,7 +189,7 @@ impl Directory for ReadOnlyDirectory {
 
     fn open(&self, name: &str) -> io::Result<Arc<dyn File>> {
         let file = self.0.open_file(name, OpenOptions::new().read(true))?;
-        Ok(self.0.file(file))
+        Ok(self.0.file(name, file))
     }
 
     fn rename(&self, _: &str, _: &str) -> io::Result<()> {
@@ -236,6 +245,9 @@ impl Drop for Locked {
 #[derive(Debug)]
 struct OsFile {
     file: fs::File,
+    /// `false` if the file system gives a file and its name different numbers from the start.
+    has_identity: bool,
+    directory: OsDirectory,
     _refill: Refill,
 }
 
@@ -293,6 +305,20 @@ impl File for OsFile {
 
     fn evict(&self) {
         system::evict(&self.file);
+    }
+
+    fn is_in_place(&self, name: &str) -> Option<bool> {
+        use io::ErrorKind::{NotADirectory, NotFound, PermissionDenied};
+        let is_in = |directory: &Path| match system::leads_to(&directory.join(name), &self.file) {
+            Ok(is_same) => Some(is_same || !self.has_identity),
+            // A copy may belong to another user. Windows denies access to a deleted file.
+            Err(it) => {
+                matches!(it.kind(), NotFound | NotADirectory | PermissionDenied).then_some(false)
+            }
+        };
+        // A link may go with the directory of an old release, and the files stay where they are.
+        let (resolved, given) = (&self.directory.directory, &self.directory.given);
+        Some(is_in(resolved)? && (given == resolved || !given.is_dir() || is_in(given)?))
     }
 }
 

@@ -142,7 +142,14 @@ impl Tail {
         bytes: &[u8],
     ) -> Result<Self, StorageError> {
         let file = Self::write_temporary(dir, bytes)?;
-        Self::publish(dir, config, header, &file, bytes)
+        match Self::publish(dir, config, header, &file, bytes) {
+            // A deletion of the whole directory may have reached this file first.
+            Err(StorageError::Io {
+                operation: "rename",
+                ..
+            }) if file.has_lost(NEW_SEGMENT) => Self::begin(dir, config, header, bytes),
+            published => published,
+        }
     }
 
     /// Starts the first segment after a start, which follows or replaces `last`. `written` is the

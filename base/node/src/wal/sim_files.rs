@@ -351,4 +351,8 @@ impl File for SimFile {
         }
         attempted
     }
+
+    fn is_in_place(&self, name: &str) -> Option<bool> {
+        Some(self.files.lock().find(name).ok() == Some(self.inode))
+    }
 }

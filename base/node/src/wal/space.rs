@@ -11,7 +11,7 @@ use synod_core::io::StorageSpace;
 use super::directory::Directory;
 use super::engine::Engine;
 use super::format::LOCK;
-use super::health::Health;
+use super::health::{Health, note_files};
 use super::shared::Shared;
 use crate::sync::lock;
 
@@ -50,6 +50,7 @@ impl Meter {
             inspection: Instant::now() + INTERVAL,
         };
         meter.health.note_cut(engine);
+        note_files(engine);
         meter.measure(engine);
         meter
     }
@@ -62,6 +63,7 @@ impl Meter {
             self.inspection = now + INTERVAL;
             // The next write reports an error that is final.
             let _ = self.health.inspect(engine);
+            note_files(engine);
         }
     }
 
@@ -79,7 +81,9 @@ impl Meter {
     }
 
     /// Measures the space, and fits the engine to it. A failure keeps the last measurement.
+    /// Waits while the directory is gone, so that no other directory gets a reserve.
     pub(super) fn measure(&mut self, engine: &mut Engine) -> Option<StorageSpace> {
+        engine.dir.presence.wait().ok()?;
         self.due = Instant::now() + INTERVAL;
         self.due_bytes = u64::MAX;
         let shared = Shared::lock(&engine.shared).ok()?;

@@ -65,6 +65,24 @@ pub(super) fn free_bytes(directory: &Path) -> Option<u64> {
     (volume.total_space() > 0).then_some(volume.available_space())
 }
 
+/// Returns whether `path` leads to the open `file`. Both are asked now, because some file systems
+/// keep the number of a file only while it is in their cache, or change it with a rename.
+#[cfg(unix)]
+pub(super) fn leads_to(path: &Path, file: &File) -> io::Result<bool> {
+    use std::os::unix::fs::MetadataExt as _;
+    let identity = |it: std::fs::Metadata| (it.dev(), it.ino());
+    Ok(identity(path.metadata()?) == identity(file.metadata()?))
+}
+
+#[cfg(windows)]
+pub(super) fn leads_to(path: &Path, file: &File) -> io::Result<bool> {
+    let named = winapi_util::file::information(File::open(path)?)?;
+    let open = winapi_util::file::information(file)?;
+    // Wine gives the volume 0 for the handle of a file that was renamed.
+    let volumes = [0, named.volume_serial_number()];
+    Ok(named.file_index() == open.file_index() && volumes.contains(&open.volume_serial_number()))
+}
+
 /// Returns whether a directory above `directory` is outside of its file system.
 #[cfg(unix)]
 pub(super) fn is_other_volume(above: &Path, directory: &Path) -> io::Result<bool> {

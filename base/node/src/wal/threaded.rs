@@ -1,6 +1,7 @@
 //! The log on two threads, one for writes and one for reads, so that no task blocks on the disk.
 
 use alloc::sync::Arc;
+use core::sync::atomic::Ordering::Relaxed;
 use std::path::Path;
 use std::sync::Mutex;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
@@ -17,7 +18,7 @@ use super::config::WalConfig;
 use super::directory::Directory;
 use super::engine::Engine;
 use super::format::record_size;
-use super::health::Health;
+use super::health::{Health, note_files};
 use super::load::Reader;
 use super::log_files::WalStats;
 use super::os_directory::OsDirectory;
@@ -33,7 +34,7 @@ use crate::sync::lock;
 /// Clones are the same log. One thread writes in the order of the calls, and writes batches that
 /// wait at the same time with one sync. Another thread reads at the same time. On Linux, a third one
 /// runs while the space of obsolete files is freed. Dropping the last clone waits for the
-/// write under way; then the directory can be opened again.
+/// write under way, unless the directory is gone; then the directory can be opened again.
 #[derive(Clone, Debug)]
 pub struct Wal {
     threads: Arc<Threads>,
@@ -182,7 +183,7 @@ impl Storage for Wal {
     }
 
     fn damage(&self) -> Option<StorageDamage> {
-        self.threads.health.damage()
+        self.threads.health.damage(&self.threads.reader.dir)
     }
 }
 
@@ -246,6 +247,12 @@ fn write_loop(mut engine: Engine, mut meter: Meter, queue: &Receiver<Write>) {
         let activates = batches.iter().flat_map(Batch::iter).any(is_activation);
         let was_cut = engine.is_cut;
         let written = engine.write_all(batches.drain(..));
+        note_files(&engine);
+        if written.is_err() {
+            // A network file system also fails the open files of a deleted directory. The error
+            // would end the node, which has the only copy of its state.
+            let _ = engine.dir.presence.wait();
+        }
         if was_cut {
             meter.health.note_cut(&engine);
         }
@@ -305,7 +312,11 @@ fn read_loop(reader: &Reader, group: GroupId, health: &Health, queue: &Receiver<
                     true => error,
                     false => Shared::fail(&reader.shared, error),
                 };
-                _ = done.send(reader.try_load(&load).map_err(judge));
+                // As for a write, the loss of the directory must not end the node.
+                let loaded = reader
+                    .try_load(&load)
+                    .inspect_err(|_| _ = reader.dir.presence.wait());
+                _ = done.send(loaded.map_err(judge));
             }
             Read::Restore(done) => _ = done.send(reader.restored()),
         }
@@ -316,6 +327,7 @@ crate::debug::opaque!(Threads, reader);
 
 impl Drop for Threads {
     fn drop(&mut self) {
+        self.reader.dir.presence.is_closed.store(true, Relaxed);
         self.writes = None;
         self.reads = None;
         for thread in self.joins.drain(..) {

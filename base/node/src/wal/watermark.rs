@@ -28,7 +28,7 @@ const LONGEST: usize = 64;
 /// The writer of the watermark.
 #[derive(Debug)]
 pub(super) struct Watermark {
-    file: LogFile,
+    pub(super) file: LogFile,
     group: GroupId,
     log: u64,
     /// Whether the next write is to the second slot.

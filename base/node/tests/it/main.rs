@@ -44,6 +44,7 @@ mod wal_direct;
 mod wal_disk;
 mod wal_exact;
 mod wal_files;
+mod wal_gone;
 mod wal_hooks;
 mod wal_inspect;
 mod wal_loads;

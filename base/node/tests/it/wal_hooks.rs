@@ -120,6 +120,10 @@ impl<H: Hooks> File for Hooked<Arc<dyn File>, H> {
     fn sync_data(&self) -> io::Result<()> {
         self.1.sync_file(&*self.0)
     }
+
+    fn is_in_place(&self, name: &str) -> Option<bool> {
+        self.0.is_in_place(name)
+    }
 }
 
 /// A file for direct writes, which the log uses for nothing else.

@@ -180,7 +180,7 @@ async fn cluster(log: &Log, site: &Site) -> Vec<Server<Counters>> {
 }
 
 /// Copies the files of a directory into a new one.
-fn copy(from: &Path, to: &Path) {
+pub(crate) fn copy(from: &Path, to: &Path) {
     std::fs::create_dir(to).unwrap();
     for file in std::fs::read_dir(from).unwrap().map(Result::unwrap) {
         std::fs::copy(file.path(), to.join(file.file_name())).unwrap();

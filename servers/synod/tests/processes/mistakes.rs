@@ -1,6 +1,7 @@
 //! Ordinary mistakes of operators, none of which may lose data or pass unnoticed.
 
 use std::fs;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use futures::StreamExt as _;
@@ -17,10 +18,11 @@ use synod_testkit::capture::Capture;
 use synod_testkit::wait::eventually;
 use tokio::time::timeout;
 
+use crate::messages::copy;
 use crate::pods::Pods;
 use crate::support::{
     Counters, PATIENCE, Site, all_founded, all_ready, assert_says, fails_with, free_address,
-    on_each_log, open_locks, patient, serve, soon, wait_for,
+    on_each_log, open_locks, patient, serve, soon, stop_all, wait_for,
 };
 
 #[tokio::test]
@@ -211,6 +213,84 @@ async fn nodes_whose_directories_are_all_gone_acknowledge_nothing_and_give_a_bac
         let restored = new.node(1).restore(&file, RestoreOptions::new("second"));
         restored.await.unwrap();
         assert_eq!(patient(&serve(new.node(1)).await).query("a").await, Ok(1));
+    })
+    .await;
+}
+
+/// Copies the data directory of a node aside, and deletes it, as `mv` does between file systems.
+async fn move_far(site: &Site, id: u64) -> PathBuf {
+    let aside = site.data(id).with_extension("aside");
+    copy(&site.data(id), &aside);
+    // The removal fails if the running node creates a file meanwhile.
+    eventually(async || fs::remove_dir_all(site.data(id)).is_ok()).await;
+    aside
+}
+
+#[tokio::test]
+#[cfg_attr(windows, ignore = "a removed file may keep its name on Windows")]
+async fn a_backup_has_the_writes_that_a_returned_copy_lacks_although_a_snapshot_was_due() {
+    let case = async |protocol, nodes| {
+        let site = Site::new(nodes);
+        let servers = site.found(|it| it.protocol(protocol)).await;
+        all_founded(&servers).await;
+        let mut acknowledged = patient(&servers[0]).submit("a".into()).await.unwrap();
+        let mut copies = Vec::new();
+        for id in 1..=nodes {
+            copies.push(move_far(&site, id).await);
+        }
+        let hasty = servers[0].client().with_timeout(Duration::from_secs(1));
+        acknowledged = hasty.submit("a".into()).await.unwrap_or(acknowledged);
+        for server in &servers {
+            // The file of the snapshot cannot be created.
+            tokio::select! {
+                taken = server.node().snapshot() => panic!("{taken:?}"),
+                () = eventually(async || server.node().metrics().disk_damaged == 1) => {}
+            }
+        }
+
+        for (id, aside) in (1..).zip(copies) {
+            copy(&aside, &site.data(id));
+        }
+        for server in &servers {
+            let ready = async || server.ready(Duration::from_millis(100)).await;
+            fails_with(ready, "its data directory was deleted or replaced").await;
+        }
+        let file = site.root.path().join("backup");
+        let admin = site.admin();
+        admin.backup_at(&file, ReadLevel::Stale).await.unwrap();
+        soon(stop_all(&servers)).await;
+
+        let new = Site::new(1);
+        let restored = new.node(1).restore(&file, RestoreOptions::new("second"));
+        restored.await.unwrap();
+        let count = patient(&serve(new.node(1)).await).query("a").await.unwrap();
+        assert!(count >= acknowledged, "{count} of {acknowledged}");
+    };
+    on_each_log(|protocol| case(protocol, 1)).await;
+    on_each_log(|protocol| case(protocol, 3)).await;
+}
+
+#[tokio::test]
+#[cfg_attr(windows, ignore = "a removed file may keep its name on Windows")]
+async fn a_leader_whose_directory_returns_as_an_exact_copy_is_replaced() {
+    on_each_log(|protocol| async move {
+        let site = Site::new(4);
+        let peers = String::from_iter((1..=3).map(|id| format!("{id}={},", site.address(id))));
+        let found = |id| serve(site.node(id).peers(&peers).protocol(protocol).found(true));
+        let servers = futures::future::join_all([1, 2, 3].map(found)).await;
+        all_founded(&servers).await;
+        let (admin, client) = (site.admin(), patient(&servers[1]));
+        admin.transfer(1).await.unwrap();
+        assert_eq!(client.submit("a".into()).await, Ok(1));
+
+        copy(&move_far(&site, 1).await, &site.data(1));
+        wait_for(servers[0].node(), |it| it.role != Role::Leader).await;
+        assert_eq!(client.submit("a".into()).await, Ok(2));
+
+        soon(servers[0].shutdown()).await.unwrap();
+        let new = serve(site.node(4).protocol(protocol).join(true)).await;
+        admin.replace(1, 4, site.address(4)).await.unwrap();
+        assert_eq!(patient(&new).submit("a".into()).await, Ok(3));
     })
     .await;
 }
