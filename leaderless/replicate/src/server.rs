@@ -13,7 +13,7 @@ use core::pin::pin;
 use core::time::Duration;
 use std::path::PathBuf;
 
-use synod_core::io::Calls;
+use synod_core::io::{Calls, StorageDamage};
 use synod_core::{Clock as _, ClusterId, LogStorage, Storage as _, journal::Journal};
 use synod_monitor::Task;
 use synod_node::stream::{self, HandshakeError, Refusal, StreamTransport, TransportEvent};
@@ -325,6 +325,7 @@ impl ServerBuilder {
 
         let clock = TokioClock::new();
         let copies = self.copies.count();
+        let disk = Arc::clone(&storage);
         let storage = Journal::open(storage).await?;
         let random = synod_core::machine::entropy().ok_or(ServerError::Entropy)?;
         let config = Config::new(id, self.copies, self.members.layout.clone(), random);
@@ -359,7 +360,14 @@ impl ServerBuilder {
         let (members, changes) = watch::channel(self.members);
         let mut helpers = JoinSet::from_iter([connections]);
         let values = Values::new(machine.clone());
-        helpers.spawn(report(task.clone(), clock, values, changes.clone(), copies));
+        helpers.spawn(report(
+            task.clone(),
+            clock,
+            values,
+            changes.clone(),
+            copies,
+            disk,
+        ));
         helpers.spawn(follow_members(transport, changes));
         let (ended, end) = watch::channel(None);
         let run = async move {
@@ -422,11 +430,15 @@ async fn report(
     values: Values,
     members: watch::Receiver<Members>,
     copies: usize,
+    disk: Arc<dyn LogStorage>,
 ) {
     let mut refused_hints = 0;
     tokio::time::sleep(INTERVAL).await;
     while let Ok(status) = values.status().await {
-        let complaint = members.borrow().complaint(&status, copies);
+        let complaint = match disk.damage() {
+            Some(StorageDamage::Gone(what)) => Some(what + ", so this node stores nothing more"),
+            _ => members.borrow().complaint(&status, copies),
+        };
         task.attempted(clock.now(), &complaint.map_or(Ok(()), Err));
         if core::mem::replace(&mut refused_hints, status.refused_hints) < refused_hints {
             task.incident(clock.now(), "refused_hints", "`max_hint_bytes` is reached");

@@ -269,6 +269,32 @@ async fn a_full_disk_stops_the_node_with_its_cause_and_loses_no_acknowledged_wri
     }
 }
 
+#[tokio::test]
+async fn a_node_whose_files_are_deleted_reports_that_and_acknowledges_nothing() {
+    let capture = Capture::start();
+    let files = SimFiles::new(1);
+    let config = WalConfig::builder().segment_bytes(16 << 10).build();
+    let (wal, _) = Wal::open_on(Arc::new(files.clone()), config.unwrap()).unwrap();
+    let server = single("a").start_on(Arc::new(wal)).await.unwrap();
+    server.values().overwrite("first", "v").await.unwrap();
+
+    files.files().iter().for_each(|(name, _)| files.lose(name));
+    let values = server.values();
+    let write = async {
+        // The later writes need a new segment.
+        for key in 0..10 {
+            let written = values.overwrite(key.to_string(), vec![7; 8 << 10]).await;
+            written.unwrap();
+        }
+    };
+    tokio::select! {
+        () = write => panic!("all writes are acknowledged"),
+        () = until(async || capture.count("was deleted or replaced") > 0) => {}
+    }
+    let stopped = tokio::time::timeout(LIMIT, server.shutdown()).await;
+    assert_eq!(stopped, Ok(Ok(())));
+}
+
 #[test]
 fn lists_are_read_as_people_type_them() {
     let refusal = |list: &str| list.parse::<Members>().unwrap_err();
