@@ -36,7 +36,8 @@ const MAX_QUEUED: usize = 256;
 /// The size beyond which the file does not grow, since each request reads all of it.
 const MAX_BYTES: usize = 16 << 20;
 
-type Job = Box<dyn FnOnce(&Path) + Send>;
+/// A request, which gets the directory or the reason why that cannot be used.
+type Job = Box<dyn FnOnce(Result<&Path, StoreError>) + Send>;
 
 /// A store in the file `synod-ids` of a local directory. The processes of one machine may share the
 /// directory.
@@ -47,7 +48,8 @@ type Job = Box<dyn FnOnce(&Path) + Send>;
 ///
 /// Writers take turns by the file `synod-ids.lock`, which needs no cleanup. A write keeps the mode of
 /// `synod-ids`, and its owner and group as far as the user may set them. It must not be a symbolic
-/// link; the directory may be.
+/// link. The directory may be one, and requests fail while it leads to another directory than at
+/// first.
 #[derive(Clone, Debug)]
 pub struct FileStore(SyncSender<Job>);
 
@@ -63,8 +65,12 @@ impl FileStore {
         let start = || {
             let directory = system::resolve(given)?;
             fs::read_dir(&directory)?;
+            let link = std::path::absolute(given)?;
             let (sender, jobs) = sync_channel::<Job>(MAX_QUEUED);
-            let run = move || jobs.into_iter().for_each(|job| job(&directory));
+            let run = move || {
+                jobs.into_iter()
+                    .for_each(|job| job(check_link(&link, &directory)))
+            };
             thread::Builder::new()
                 .name("synod-store".into())
                 .spawn(run)?;
@@ -78,10 +84,10 @@ impl FileStore {
         job: impl FnOnce(&Path) -> Result<T, StoreError> + Send + 'static,
     ) -> Result<T, StoreError> {
         let (reply, result) = oneshot::channel();
-        let job = Box::new(move |directory: &Path| {
+        let job = Box::new(move |directory: Result<&Path, StoreError>| {
             // After a stall of the disk, requests that were given up would delay the others.
             if !reply.is_canceled() {
-                drop(reply.send(job(directory)));
+                drop(reply.send(directory.and_then(job)));
             }
         });
         self.0.try_send(job).map_err(|_| {
@@ -131,6 +137,17 @@ impl Store for FileStore {
         let after = String::from(after);
         self.call(move |directory| Ok(load(directory)?.names(&after, limit)))
             .await
+    }
+}
+
+/// Returns `directory`, unless the next start would open another one and repeat the later versions.
+fn check_link<'a>(link: &Path, directory: &'a Path) -> Result<&'a Path, StoreError> {
+    match (system::resolve(link), system::resolve(directory)) {
+        (Ok(now), Ok(first)) if now != first => Err(StoreError::Unusable(format!(
+            "{link:?} now leads to {now:?}, and the records are in {first:?}: restore the link, or \
+             stop the program and copy the file {FILE} from there"
+        ))),
+        _ => Ok(directory),
     }
 }
 

@@ -132,6 +132,33 @@ async fn a_write_keeps_the_mode_and_refuses_a_link() {
     assert_fails(store.write("k", 0, "1".into()).await, "symbolic link");
 }
 
+#[cfg(windows)]
+#[test]
+#[ignore = "needs symbolic links"]
+fn a_store_whose_link_leads_elsewhere_leaves_its_old_directory_alone() {
+    panic!("needs symbolic links");
+}
+
+#[cfg(unix)]
+#[tokio::test]
+async fn a_store_whose_link_leads_elsewhere_leaves_its_old_directory_alone() {
+    use std::os::unix::fs::symlink;
+
+    let (root, old, new) = (tempdir().unwrap(), tempdir().unwrap(), tempdir().unwrap());
+    let link = root.path().join("link");
+    symlink(&old, &link).unwrap();
+    let store = FileStore::open(&link).unwrap();
+    // A link may go with the directory of an old release.
+    fs::remove_file(&link).unwrap();
+    assert_eq!(store.write("k", 0, "1".into()).await, Ok(true));
+
+    symlink(&new, &link).unwrap();
+    assert_fails(store.write("k", 1, "2".into()).await, "now leads to");
+    fs::remove_file(&link).unwrap();
+    symlink(&old, &link).unwrap();
+    assert_eq!(store.write("k", 1, "2".into()).await, Ok(true));
+}
+
 #[tokio::test]
 async fn a_write_leaves_the_copy_of_an_operator() {
     let directory = tempdir().unwrap();
