@@ -1,16 +1,20 @@
 //! The budget of the disk, and failed writes of the small files beside the log.
 
+use std::collections::BTreeMap;
 use std::fs;
 
 use futures::StreamExt as _;
+use futures::future::try_join_all;
+use serde::{Deserialize, Serialize};
 use synod::node::wal::WalConfig;
 use synod::node::{EventOrGap, Events, NodeEvent};
 use synod::store::{Records, Store as _, StoreError};
 use synod::{Protocol, RequestError, Server, ServerBuilder};
+use synod_testkit::wait::eventually;
 
 use crate::support::{
-    Counters, PATIENCE, PROTOCOLS, Site, assert_says, free_address, join_clusters, serve, soon,
-    wait_for,
+    Counters, PATIENCE, PROTOCOLS, Site, all_founded, assert_says, free_address, join_clusters,
+    patient, replicated, serve, soon, wait_for,
 };
 
 const MIB: u64 = 1 << 20;
@@ -154,6 +158,167 @@ async fn a_state_that_is_too_large_takes_commands_again_without_the_margin() {
     let builder = limited(site.node(1)).node(|node| node.disk_margin_bytes(0));
     let server = serve(builder).await;
     assert_eq!(server.client().submit("small".into()).await, Ok(1));
+}
+
+/// Values by number. An empty value deletes its key.
+#[derive(Default, Serialize, Deserialize)]
+struct Values(BTreeMap<u64, String>);
+
+replicated!(Values, (u64, String) => (),
+    fn apply(&mut self, (key, value): (u64, String)) {
+        self.0.insert(key, value);
+        self.0.retain(|_, value| !value.is_empty());
+    }
+);
+
+/// The length of a value, in bytes.
+const VALUE: usize = 20_000;
+
+/// Three voters whose state has outgrown [`LIMIT`], and a place for a fourth node.
+struct Outgrown {
+    site: Site,
+    protocol: Protocol,
+    servers: Vec<Server<Values>>,
+    keys: u64,
+}
+
+impl Outgrown {
+    async fn new(protocol: Protocol) -> Self {
+        let mut cluster = Self {
+            site: Site::new(4),
+            protocol,
+            servers: Vec::new(),
+            keys: 0,
+        };
+        let found = |id| cluster.node(id).found(true).start(Values::default());
+        cluster.servers = try_join_all([1, 2, 3].map(found)).await.unwrap();
+        all_founded(&cluster.servers).await;
+        while !matches!(
+            cluster.put(cluster.keys, VALUE).await,
+            Err(RequestError::Refused(_))
+        ) {
+            cluster.keys += 1;
+        }
+        cluster
+    }
+
+    fn node(&self, id: u64) -> ServerBuilder {
+        let peer = |id| format!("{id}={},", self.site.address(id));
+        let peers = String::from_iter((1..=id.max(3)).map(peer));
+        limited(self.site.node(id).peers(peers).protocol(self.protocol))
+    }
+
+    /// Writes through node 3, so that a follower forwards the command if another node leads.
+    async fn put(&self, key: u64, bytes: usize) -> Result<(), RequestError> {
+        let command = (key, "v".repeat(bytes));
+        patient(&self.servers[2]).submit(command).await
+    }
+
+    async fn restart(&mut self, id: u64, change: fn(ServerBuilder) -> ServerBuilder) {
+        let index = usize::try_from(id - 1).unwrap();
+        self.servers[index].shutdown().await.unwrap();
+        let started = change(self.node(id)).start(Values::default()).await;
+        self.servers[index] = started.unwrap();
+        self.servers[index].ready(PATIENCE).await.unwrap();
+    }
+
+    /// Repeats a write as an operator would, for example after a change of the leader.
+    async fn insist(&self, key: u64, bytes: usize) {
+        eventually(async || self.put(key, bytes).await.is_ok()).await;
+    }
+}
+
+fn enlarged(builder: ServerBuilder) -> ServerBuilder {
+    builder.wal(WalConfig::builder().limit_bytes(4 * LIMIT).build().unwrap())
+}
+
+#[tokio::test]
+async fn a_full_cluster_is_shrunk_by_a_leader_without_a_margin() {
+    join_clusters(PROTOCOLS.map(async |protocol| {
+        let mut cluster = Outgrown::new(protocol).await;
+        let without_margin = |it: ServerBuilder| it.node(|node| node.disk_margin_bytes(0));
+        // With fast rounds, the node that receives a command decides whether it has room.
+        let is_fast = protocol == Protocol::FastPaxos;
+        let restarted = if is_fast { 1..=3 } else { 2..=2 };
+        for id in restarted.clone() {
+            cluster.restart(id, without_margin).await;
+        }
+        cluster.site.admin().transfer(2).await.unwrap();
+        for key in 0..cluster.keys / 2 {
+            let deleted = cluster.put(key, 0).await;
+            assert_eq!(deleted, Ok(()), "{protocol}: {key}");
+        }
+        for id in restarted {
+            cluster.restart(id, |it| it).await;
+        }
+        cluster.insist(0, VALUE).await;
+        for server in &cluster.servers {
+            eventually(async || server.node().metrics().disk_full == 0).await;
+        }
+    }))
+    .await;
+}
+
+#[tokio::test]
+async fn a_full_cluster_takes_a_rolling_restart_with_a_higher_limit() {
+    join_clusters(PROTOCOLS.map(async |protocol| {
+        let mut cluster = Outgrown::new(protocol).await;
+        for id in 1..=3 {
+            cluster.restart(id, enlarged).await;
+        }
+        for key in cluster.keys..2 * cluster.keys {
+            assert_eq!(cluster.put(key, VALUE).await, Ok(()), "{protocol}");
+        }
+    }))
+    .await;
+}
+
+#[tokio::test]
+async fn a_node_of_a_full_cluster_is_replaced_by_one_with_a_larger_volume() {
+    join_clusters(PROTOCOLS.map(async |protocol| {
+        let cluster = Outgrown::new(protocol).await;
+        cluster.servers[0].shutdown().await.unwrap();
+        let new = enlarged(cluster.node(4)).join(true);
+        let new = new.start(Values::default()).await.unwrap();
+        let admin = cluster.site.admin();
+        admin.replace(1, 4, cluster.site.address(4)).await.unwrap();
+        new.ready(PATIENCE).await.unwrap();
+    }))
+    .await;
+}
+
+/// The limit leaves more than 1 MiB beside the state.
+#[tokio::test]
+async fn a_node_that_accepts_commands_on_a_full_disk_takes_deletions() {
+    let site = Site::new(1);
+    let node = enlarged(site.node(1)).node(|node| node.accept_on_full_disk(true));
+    let server = node.found(true).start(Values::default()).await.unwrap();
+    let client = patient(&server);
+    let mut keys = 0;
+    while server.node().metrics().disk_full == 0 {
+        client.submit((keys, "v".repeat(VALUE))).await.unwrap();
+        keys += 1;
+    }
+    for key in 0..keys / 2 {
+        client.submit((key, String::new())).await.unwrap();
+    }
+    eventually(async || server.node().metrics().disk_full == 0).await;
+}
+
+#[tokio::test]
+async fn a_volume_of_the_advised_size_refuses_no_command() {
+    const KEYS: u64 = 40;
+    const BYTES: usize = 500_000;
+    let limit = 3 * KEYS * BYTES as u64 + 32 * MIB;
+    let site = Site::new(1);
+    let wal = WalConfig::builder().limit_bytes(limit).build().unwrap();
+    let node = site.node(1).wal(wal).found(true);
+    let server = node.start(Values::default()).await.unwrap();
+    for count in 0..5 * KEYS {
+        let command = (count % KEYS, "v".repeat(BYTES));
+        patient(&server).submit(command).await.unwrap();
+        assert!(used(&site, 1) <= limit);
+    }
 }
 
 /// Makes the next write of a file of node 1 fail. Returns the expected text of the error.
