@@ -11,6 +11,7 @@ mod entry;
 mod limits;
 mod memory;
 mod position;
+mod progress;
 mod record;
 mod status;
 mod storage_limit;
@@ -25,6 +26,7 @@ pub use entry::{Entries, Entry, EntryKind, Stamp};
 pub use limits::{LimitError, LogLimits};
 pub use memory::{MemoryLog, MemoryLogError};
 pub use position::LogPosition;
+pub use progress::{SnapshotTransfer, TransferPhase};
 pub use record::{
     LogDisposition, LogLoad, LogLoaded, LogRecord, Restored, Run, SnapshotId, SnapshotMeta,
     SnapshotSource,
@@ -33,4 +35,3 @@ pub use status::{FailStop, PeerStatus, Role, RoleChange, Status};
 pub use storage_limit::{Allowance, Retention, StorageLimit};
 #[doc(hidden)]
 pub use transfers::TransferWatch;
-pub use transfers::{SnapshotTransfer, TransferPhase};

@@ -8,6 +8,7 @@ mod database;
 mod freezes;
 mod history;
 mod hosted;
+pub(crate) mod markers;
 mod old_entries;
 mod options;
 mod origin;
@@ -123,7 +124,10 @@ impl Engine {
             responses: Responses::default(),
         };
         engine.check_version(records.version())?;
-        engine.open_database(has_markers)?;
+        (engine.shared.database).open(engine.app.syncer()?, has_markers)?;
+        // It may fail at a table that `upgrade` has not made yet.
+        let has_quick_digest = !matches!(contained(|| engine.app.quick_digest()), Ok(None));
+        engine.shared.lock().comparisons.has_quick_digest = has_quick_digest;
         engine.publish(records);
         // `History::new` has refused the database unless this entry is skipped.
         contradicted.inspect(|verdict| old_entries::skip(&engine.shared, *verdict));
@@ -399,7 +403,8 @@ impl Engine {
         snapshot: Chunks,
         check: fn(&Self, &Records) -> Result<()>,
     ) -> Result<()> {
-        let (mut records, sessions, data) = stored::thaw(self.shared.measured(snapshot))?;
+        let (mut records, sessions, data) =
+            stored::thaw(markers::measured(&self.shared, snapshot))?;
         check(self, &records)?;
         self.check_version(records.version())?;
         self.check_origin(records.origin().or_else(|| records.own_origin()))?;

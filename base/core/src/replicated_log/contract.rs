@@ -176,8 +176,7 @@ pub trait ReplicatedLog:
         status.peers.iter().any(lacks)
     }
 
-    /// Returns the snapshots that this node sends or receives, for a
-    /// [`TransferWatch`](super::TransferWatch).
+    /// Returns the snapshots that this node sends or receives, for the watch of its driver.
     #[doc(hidden)]
     fn snapshot_transfers(&self) -> Vec<super::SnapshotTransfer> {
         Vec::new()

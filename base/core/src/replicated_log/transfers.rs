@@ -1,20 +1,15 @@
-//! Snapshots on their way between nodes: their progress, and how long a sender must keep what its
-//! receiver needs.
+//! How long the sender of a snapshot keeps what its receiver needs.
 //!
 //! A new snapshot ends the transfer of the last one, and drops the entries that follow it. A sender
 //! that always waited would let a hung receiver fill its disk. So a receiver has a *credit*: the bytes
 //! by which the log may still grow. It earns one for each byte of the snapshot, and so keeps its
 //! credit while writes take less than half of its link.
 
-use alloc::format;
-use alloc::string::String;
 use alloc::vec::Vec;
-use core::fmt;
 use core::time::Duration;
 
-use super::{ReplicatedLog, SnapshotId, Status};
-use crate::machine::labels::Labels;
-use crate::machine::{Instant, LogIndex, NodeId};
+use super::{ReplicatedLog, SnapshotTransfer, Status, TransferPhase};
+use crate::machine::{Instant, LogIndex};
 
 /// The time for which a new transfer needs no credit, because its first chunks wait for round trips.
 const GRACE: Duration = Duration::from_secs(2);
@@ -24,90 +19,6 @@ const INTERVAL: Duration = Duration::from_secs(10);
 
 /// The time within which a peer that has caught up acknowledges an entry.
 const ROUND: Duration = Duration::from_millis(250);
-
-/// The progress of a snapshot that this node sends or receives.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
-pub struct SnapshotTransfer {
-    /// The receiver, or `None` if this node is the receiver.
-    pub to: Option<NodeId>,
-    /// The snapshot.
-    pub id: SnapshotId,
-    /// The bytes so far.
-    pub bytes: u64,
-    /// The size of the snapshot.
-    pub size_bytes: u64,
-    /// The average rate since this transfer began.
-    pub bytes_per_second: u64,
-    /// How far the transfer has come.
-    pub phase: TransferPhase,
-}
-
-/// The phase of a [`SnapshotTransfer`].
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-#[non_exhaustive]
-pub enum TransferPhase {
-    /// It has just begun, or continues an earlier attempt.
-    Begun,
-    /// It makes progress.
-    Moving,
-    /// It has made no progress for 10 s.
-    Stalled,
-    /// All bytes are sent or received.
-    Complete,
-}
-
-impl SnapshotTransfer {
-    /// The size of a snapshot that another node sends for this one.
-    pub(crate) const DELEGATED: u64 = u64::MAX;
-
-    pub(crate) const fn new(to: Option<NodeId>, id: SnapshotId, bytes: u64, size: u64) -> Self {
-        Self {
-            to,
-            id,
-            bytes,
-            size_bytes: size,
-            bytes_per_second: 0,
-            phase: TransferPhase::Begun,
-        }
-    }
-
-    /// Returns the text of [`Display`](fmt::Display), with the name of the receiver.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_labels(&self, labels: &Labels) -> String {
-        let [bytes, size, rate] =
-            [self.bytes, self.size_bytes, self.bytes_per_second].map(|it| it as f64 / 1e6);
-        let (verb, past, whom) = match self.to {
-            Some(to) => ("send", "sent", format!(" node {}", labels.word(to))),
-            None => ("receive", "received", String::new()),
-        };
-        let what = format!("{whom} the snapshot up to entry {}", self.id.index.0);
-        let part = format!("{bytes:.1} of {size:.1} MB");
-        match self.phase {
-            TransferPhase::Begun => format!("begins to {verb}{what}: {part}"),
-            TransferPhase::Moving => format!("{verb}s{what}: {part} at {rate:.1} MB/s"),
-            TransferPhase::Stalled => format!("cannot {verb}{what}: it has stalled at {part}"),
-            TransferPhase::Complete => format!("has {past}{what}: {size:.1} MB at {rate:.1} MB/s"),
-        }
-    }
-}
-
-impl fmt::Display for SnapshotTransfer {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.with_labels(&Labels::default()))
-    }
-}
-
-crate::codec! {
-    struct SnapshotTransfer { to, id, bytes, size_bytes, bytes_per_second, phase };
-    enum TransferPhase: "phase of a transfer" {
-        0 => Begun,
-        1 => Moving,
-        2 => Stalled,
-        3 => Complete,
-    };
-}
 
 /// A driver's watch over the transfers of its log.
 #[doc(hidden)]

@@ -37,12 +37,6 @@ const LAST_BYTES: u64 = 1 << 20;
 /// The bytes of commands that such a node accepts on a full disk for each write.
 const TRICKLE_BYTES: usize = 16 << 10;
 
-/// Returns the least bytes of entries after which a snapshot is due by default. A multiple of the
-/// state keeps the cost of snapshots a fraction of the cost of the log.
-pub(super) fn default_interval(snapshot_bytes: u64) -> u64 {
-    snapshot_bytes.saturating_mul(4).clamp(32 << 20, 256 << 20)
-}
-
 /// How close a node is to the end of its room.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(super) enum Pressure {

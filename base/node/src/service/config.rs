@@ -37,6 +37,12 @@ pub struct Config {
 /// The entries after which a snapshot of a small state is due by default.
 pub(super) const DEFAULT_ENTRIES: u64 = 1 << 20;
 
+/// Returns the least bytes of entries after which a snapshot is due by default. A multiple of the
+/// state keeps the cost of snapshots a fraction of the cost of the log.
+pub(super) fn default_interval(snapshot_bytes: u64) -> u64 {
+    snapshot_bytes.saturating_mul(4).clamp(32 << 20, 256 << 20)
+}
+
 /// The entries or bytes between two snapshots.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) enum Interval {

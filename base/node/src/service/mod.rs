@@ -5,7 +5,7 @@
 //! | `app` | the service as the event loop sees it |
 //! | `jobs` | jobs for the state machine, and their results |
 //! | `compaction` | the decisions on snapshots, and on what the log keeps |
-//! | `state` | the service's data, its creation and its end |
+//! | `state` | the service's data, its creation, its requests and its end |
 //! | `budget`, `retention`, `requests`, `fetches`, `schedule`, `snapshots`, `markers`, `repair`, `restores`, `shutdown` | parts with their own state, which do not know the service |
 //! | `duties` | warnings about a transport or a storage that breaks its contract |
 //! | `monitor`, `export` | measurements for reports, and their export to the `metrics` crate |

@@ -5,7 +5,7 @@ use alloc::collections::VecDeque;
 use synod_core::LogIndex;
 use synod_core::replicated_log::Retention;
 
-use super::budget::default_interval;
+use super::config::default_interval;
 
 /// The bytes of committed entries between two marks.
 const MARK_BYTES: u64 = 1 << 20;

@@ -1,8 +1,7 @@
 //! When the next regular snapshot is due.
 
 use super::Config;
-use super::budget::default_interval;
-use super::config::{DEFAULT_ENTRIES, Interval};
+use super::config::{DEFAULT_ENTRIES, Interval, default_interval};
 
 /// While a peer lacks compacted entries, the next snapshot is taken after this many times the
 /// entries or bytes of the interval.
@@ -180,14 +179,14 @@ mod tests {
 
     #[test]
     fn only_the_default_intervals_grow_with_the_state() {
-        const GIB: u64 = 1 << 30;
+        const GIB: u64 = 1024_u64.pow(3);
         let by_default = || Schedule::new(&Config::default());
         for (mut schedule, size, (entries, bytes), is_due) in [
-            (by_default(), 1000, (1 << 20, 1 << 22), true),
-            (by_default(), 4 * GIB, (1 << 30, 5 * GIB - 1), false),
+            (by_default(), 1000, (DEFAULT_ENTRIES, 4_000_000), true),
+            (by_default(), 4 * GIB, (GIB, 5 * GIB - 1), false),
             (by_default(), 4 * GIB, (1, 5 * GIB), true),
             (schedule(), 4 * GIB, (80, 0), true),
-            (schedule(), 4 * GIB, (1, 1 << 20), true),
+            (schedule(), 4 * GIB, (1, GIB / 1024), true),
         ] {
             schedule.size = size;
             schedule.count(entries, bytes);

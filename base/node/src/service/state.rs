@@ -1,13 +1,18 @@
-//! The state of a service, from its creation to the answers that its end gives to all requests.
+//! The state of a service: its creation, its requests and reports, and the answers that its end
+//! gives.
 
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use core::marker::PhantomData;
 use core::mem;
 
+#[cfg(feature = "metrics")]
+use synod_core::NodeId;
 use synod_core::io::{StorageDamage, StorageSpace};
-use synod_core::replicated_log::{BoundedReads, TransferWatch};
-use synod_core::{Chunks, Instant, LogIndex, ReadLevel, Refusal, StateMachineError};
+use synod_core::replicated_log::{BoundedReads, Retention, StorageLimit, TransferWatch};
+use synod_core::{
+    Chunks, Instant, LogIndex, ReadLevel, Refusal, ReplicatedLog, Role, StateMachineError,
+};
 
 use super::Config;
 use super::budget::Budget;
@@ -24,8 +29,12 @@ use super::shutdown::Shutdown;
 use super::snapshots::Snapshots;
 use crate::NodeError;
 use crate::apply::{Applier, Done, Worker};
+use crate::driver::Traffic;
 use crate::handle::request::Request;
-use crate::handle::{Metrics, NodeEvent, ProposeError, ReadError, Shared, SnapshotError};
+use crate::handle::{
+    Latencies, Metrics, NodeEvent, NodeReport, ProposeError, ReadError, Shared, SnapshotActivity,
+    SnapshotError, SnapshotReport,
+};
 use crate::sync::Wakers;
 
 /// The state machine's phase.
@@ -235,5 +244,134 @@ impl<L> Service<'_, L> {
         self.shared.report.end();
         self.shared.status.end();
         self.wakers.wake_all();
+    }
+}
+
+impl<L: ReplicatedLog> Service<'_, L> {
+    /// Passes a request to the log, and keeps its promise under the ticket that the log returns.
+    pub(super) fn accept(&mut self, log: &mut L, now: Instant, request: Request) {
+        let (requests, wakers) = (&mut self.requests, &mut self.wakers);
+        match request {
+            Request::Propose(command, promise) => {
+                requests.add_command(log.propose(now, command), promise, wakers);
+            }
+            Request::ProposeIn(term, command, promise) => {
+                let status = log.status();
+                if status.role == Role::Leader && status.era == term {
+                    requests.add_command(log.propose(now, command), promise, wakers);
+                } else {
+                    promise.resolve(Err(ProposeError::Refused(Refusal::NotLeader)), wakers);
+                }
+            }
+            Request::ProposeMany(commands, promise) => {
+                let propose = |command| log.propose(now, command);
+                requests.add_group(commands.into_iter().map(propose), promise, wakers);
+            }
+            Request::Read(query, level, promise) => {
+                requests.add_read(log.read(now, level), query, promise, wakers);
+            }
+            Request::ReadWithin(query, max_staleness, promise) => {
+                let admission = self.bounded_reads.read(log, now, max_staleness);
+                requests.add_read(admission, query, promise, wakers);
+            }
+            Request::ReadIndex(level, promise) => {
+                requests.add_read_index(log.read(now, level), promise, wakers);
+            }
+            Request::Reconfigure(change, promise) => {
+                requests.add_proposal(log.reconfigure(now, change), promise, wakers);
+            }
+            Request::ReconfigureFrom(seen, change, promise) => {
+                let status = log.status();
+                // Another node may not know the latest members. The log refers to the leader there.
+                if status.role != Role::Leader
+                    || (status.voters, status.learners) == (seen.voters, seen.learners)
+                        && log.joint_since() <= Some(seen.committed)
+                {
+                    requests.add_proposal(log.reconfigure(now, change), promise, wakers);
+                } else {
+                    promise.resolve(Err(ProposeError::Refused(Refusal::MembersChanged)), wakers);
+                }
+            }
+            Request::Transfer(to, promise) => promise.resolve(log.transfer(now, to), wakers),
+            Request::Successor(promise) => promise.resolve(log.successor(), wakers),
+            Request::AppliedBy(peer, promise) => promise.resolve(log.applied_by(peer), wakers),
+            Request::IsQuorum(nodes, promise) => {
+                promise.resolve(log.is_quorum(&nodes.0, &nodes.1), wakers);
+            }
+            Request::Snapshot(promise) => self.snapshots.request(promise),
+            Request::Compact(promise) => {
+                let mut limit = StorageLimit::default();
+                limit.retention = Retention::Nothing;
+                log.limit_storage(limit);
+                promise.resolve((), wakers);
+                // The limit has also lifted the allowance of the disk.
+                self.review_budget(log, now);
+            }
+            Request::Backup(level, promise) => {
+                requests.add_backup(log.read(now, level), promise, wakers);
+            }
+            Request::Fetch(after, promise) => self.fetches.push(after, promise, self.delivered),
+            Request::Shutdown => self.begin_shutdown(now),
+        }
+    }
+
+    pub(super) fn report(&self, log: &L, now: Instant, traffic: &Traffic) -> NodeReport {
+        let (status, monitor) = (log.status(), &self.monitor);
+        let activity = match (monitor.receiving, self.snapshots.progress()) {
+            _ if !self.restores.is_empty() => SnapshotActivity::Restoring,
+            (Some((_, bytes)), _) => SnapshotActivity::Receiving { bytes },
+            (None, Some(bytes)) => SnapshotActivity::Taking { bytes },
+            (None, None) => SnapshotActivity::Idle,
+        };
+        NodeReport {
+            cluster: log.cluster(),
+            abstains: log.abstains(),
+            outdated_from: log.outdated_from(),
+            configuration: log.describe(status.applied).map(|it| it.config),
+            metrics: self.metrics,
+            latencies: Latencies {
+                commit: self.requests.commit.histogram.clone(),
+                sync: monitor.sync.histogram.clone(),
+                apply: monitor.apply.histogram.clone(),
+                read: self.requests.read.histogram.clone(),
+            },
+            now,
+            uptime: now.since(monitor.started),
+            leader_age: status.leader.map(|_| now.since(monitor.leader_since)),
+            links: monitor.duties.links.keys().copied().collect(),
+            write_age: traffic.writing_since.map(|since| now.since(since)),
+            outstanding_requests: self.shared.inbox.outstanding(),
+            snapshot: SnapshotReport {
+                activity,
+                transfers: self.transfers.under_way().collect(),
+                ..monitor.snapshot.clone()
+            },
+            status,
+        }
+    }
+
+    #[cfg(feature = "metrics")]
+    pub(super) fn start_exporter(&mut self, node: NodeId) {
+        let latencies = [
+            ("commit", &mut self.requests.commit),
+            ("sync", &mut self.monitor.sync),
+            ("apply", &mut self.monitor.apply),
+            ("read", &mut self.requests.read),
+        ];
+        self.exporter = Some(Exporter::new(&self.config.name, node, latencies));
+    }
+
+    pub(super) fn publish_metrics(&mut self, traffic: &Traffic) {
+        let metrics = &mut self.metrics;
+        self.requests.report(metrics);
+        metrics.sent = traffic.sent;
+        metrics.received = traffic.received;
+        metrics.writes = traffic.writes;
+        metrics.records = traffic.records;
+        metrics.loads = traffic.loads;
+        metrics.turns = traffic.turns;
+        let write_ms = self.monitor.disk.write_time.as_millis();
+        metrics.disk_write_ms = u64::try_from(write_ms).unwrap_or(u64::MAX);
+        self.shared.metrics.store(metrics);
     }
 }

@@ -167,6 +167,10 @@ impl Operations {
         if self.may_apply().await == Some(false) {
             return Err("a witness cannot be the survivor; start it as a replica first".into());
         }
+        // The stop would lose the only state that has the latest writes.
+        if self.is_directory_gone().await {
+            return Err("its data directory was deleted or replaced; take a backup with `--stale`, and restore that".into());
+        }
         let emptied = match lock(&self.lifecycle).recovery(&status) {
             Ok(names) => names,
             Err(obstacle) if obstacle.may_pass => return Ok(Response::Unfinished(obstacle.why)),

@@ -240,6 +240,20 @@ impl Engine {
         Ok(false)
     }
 
+    /// Handles a marker that the node restores, because the database is behind it.
+    pub(super) fn lose_database(&mut self) -> durable::Result<()> {
+        if !self.shared.is_durable || self.node.is_none() || !self.options.may_block {
+            return Err(LACKS_DATABASE.into());
+        }
+        // The repair continues this transaction.
+        self.begin(self.stored)?;
+        // The node does not stop: its log is whole, and the cluster may need its vote.
+        self.shared.database.note_loss();
+        self.batch = Batch::Void;
+        self.update_isolation();
+        Ok(())
+    }
+
     /// Refuses a donor that is known to lack the first content of this database.
     fn check_donor(&self, donor: &Records) -> durable::Result<()> {
         let origins = self.shared.lock().records.origins();

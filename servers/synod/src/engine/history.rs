@@ -168,6 +168,12 @@ impl Shared {
         self.is_replaying.load(Relaxed)
     }
 
+    /// Returns whether only the regular comparisons and those of an operator take place.
+    pub(crate) fn spares_digests(&self) -> bool {
+        let own = &self.lock().comparisons;
+        self.is_durable && self.database.is_large() && !own.is_quick && !own.has_quick_digest
+    }
+
     /// Returns whether the state has results of a replay that may still prove wrong.
     pub(crate) fn is_unchecked(&self) -> bool {
         self.is_replaying() && self.changed() > LogIndex::START

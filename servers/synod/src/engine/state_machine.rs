@@ -6,7 +6,7 @@ use synod_core::{Chunks, Decode as _, Encode as _, LogIndex, StateMachine, State
 
 use super::freezes::Freeze;
 use super::panics::flatten;
-use super::{Batch, Engine, hosted, queries, stored};
+use super::{Batch, Engine, hosted, markers, queries, stored};
 use crate::durable::Result;
 use crate::encoding::failure;
 use crate::runtime::lock;
@@ -45,7 +45,10 @@ impl StateMachine for Engine {
         });
         let (services, data) = frozen.map_err(flatten)?;
         let front = stored::freeze(&self.shared.lock().records, services, &self.sessions);
-        Ok(self.shared.measured(Chunks::new(front.chain(data))))
+        Ok(markers::measured(
+            &self.shared,
+            Chunks::new(front.chain(data)),
+        ))
     }
 
     fn restore(&mut self, mut snapshot: Chunks) -> std::result::Result<(), StateMachineError> {

@@ -68,8 +68,10 @@ async fn use_frozen_states(members: Members<'_>) -> Option<()> {
                     frozen.took + began.elapsed(),
                     &mut shared.lock().comparisons,
                 );
-                (own.cost, own.is_quick) =
-                    (cost, cost < QUICK && shared.is_large() && digest.is_ok());
+                (own.cost, own.is_quick) = (
+                    cost,
+                    cost < QUICK && shared.database.is_large() && digest.is_ok(),
+                );
                 digest.map_err(|error| error.to_string())
             });
             digest = Some(hashing.await);

@@ -16,6 +16,7 @@ use super::opened::Parts;
 use crate::address_book::AddressBook;
 use crate::client::{RawClient, Route};
 use crate::endpoint::{self, Doors, Endpoint, Gate, Operations, Question, Reachability, Readiness};
+use crate::engine::markers;
 use crate::runtime::lock;
 use crate::server::builder::Settings;
 use crate::server::event::{self, Event, Observer};
@@ -45,7 +46,7 @@ pub(super) async fn serve<L: Log>(joined: Joined<L>, in_use: &InUse, ended: Rele
     let engine = engine
         .run_as(settings.id)
         .replaying((!founds).then(|| restored.last()));
-    let database = engine.database(restored.snapshot.as_ref().map_or(0, |it| it.size));
+    let database = markers::for_node(&shared, restored.snapshot.as_ref().map_or(0, |it| it.size));
     let environment = Environment {
         storage: parts.storage,
         transport: peers.transport,

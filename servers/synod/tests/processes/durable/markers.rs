@@ -359,11 +359,7 @@ async fn a_direct_read_after_ready_is_linearizable() {
         let short = Duration::from_millis(300);
 
         disk.hold("commit");
-        submit(
-            &servers[server.node().leader().unwrap().0 as usize - 1],
-            add("b"),
-        )
-        .await;
+        client.submit(add("b")).await.unwrap();
         let level = synod::ReadLevel::Linearizable;
         eventually(async || server.node().read_index(level).await.is_ok()).await;
         assert_eq!(direct(), "v1 a", "an index alone is not enough");

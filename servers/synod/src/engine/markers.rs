@@ -1,0 +1,66 @@
+//! The database as its node sees it, which takes a [marker](synod_node::Database) after each sync.
+
+use std::iter::{from_fn, once};
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use synod_core::{Chunks, LogIndex, StateMachineError};
+
+use super::shared::Shared;
+use super::stream::chunks_of;
+use crate::runtime::lock;
+
+/// The assumed speed of a digest, until one is measured.
+const BYTES_PER_MICROSECOND: u64 = 200;
+
+struct Marked(Arc<Shared>);
+
+impl synod_node::Database for Marked {
+    fn size_bytes(&self) -> Option<u64> {
+        let database = &self.0.database;
+        // An isolated node may ignore its entries.
+        let may_mark = database.has_syncer() && database.has_format() && !self.0.is_isolated();
+        may_mark.then(|| database.bytes.load(Relaxed))
+    }
+
+    fn sync(&self, through: LogIndex) -> Chunks {
+        let shared = Arc::clone(&self.0);
+        let sync = chunks_of(Box::new(move |_| {
+            let committed = lock(&shared.queries).committed;
+            if committed < through {
+                return Err(format!("the database has not committed entry {}", through.0).into());
+            }
+            shared.database.sync()
+        }));
+        sync.unwrap_or_else(|why| Chunks::new(once(Err(StateMachineError::new(why.to_string())))))
+    }
+}
+
+/// Returns the database for a node that starts with a stored snapshot of this size.
+pub(crate) fn for_node(
+    shared: &Arc<Shared>,
+    snapshot_bytes: u64,
+) -> Option<Box<dyn synod_node::Database>> {
+    let bytes = snapshot_bytes.max(shared.database.bytes.fetch_max(snapshot_bytes, Relaxed));
+    if shared.spares_digests() {
+        // The restart alone is no reason for a comparison.
+        let (stored, own) = (shared.changed(), &mut shared.lock().comparisons);
+        (own.asked, own.cost) = (stored, Duration::from_micros(bytes / BYTES_PER_MICROSECOND));
+    }
+    (shared.is_durable).then(|| Box::new(Marked(Arc::clone(shared))) as _)
+}
+
+/// Passes on the chunks of a snapshot, and takes note of its size at the end.
+pub(super) fn measured(shared: &Arc<Shared>, mut chunks: Chunks) -> Chunks {
+    // The shared state may own the chunks.
+    let (shared, mut bytes) = (Arc::downgrade(shared), 0);
+    Chunks::new(from_fn(move || {
+        let next = chunks.next();
+        match &next {
+            Some(chunk) => bytes += chunk.as_ref().map_or(0, |it| it.len() as u64),
+            None => shared.upgrade()?.database.bytes.store(bytes, Relaxed),
+        }
+        next
+    }))
+}
