@@ -3,8 +3,9 @@
 mod table;
 mod wire;
 
-pub(crate) use table::protected_session_nonce;
 pub use table::{Admission, SessionTable};
+#[doc(hidden)]
+pub use table::{ORDERED_WINDOW, protected_session_nonce};
 pub use wire::{ClientId, SessionCommand, SessionResponse};
 
 /// The limits of a session table. Sessions beyond a limit are evicted in log order, so that all

@@ -2,6 +2,7 @@
 //! that address them, and their replicated state.
 
 mod control;
+pub(crate) mod in_order;
 #[cfg(feature = "limit")]
 pub(crate) mod limits;
 #[cfg(feature = "lock")]

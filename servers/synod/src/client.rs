@@ -1,5 +1,5 @@
-//! Clients. Each layer uses the next: `typed`, `raw`, `sessions`, `route`, `remote`,
-//! `succession`, `dialler`, `directory`, `greeter`, `identity`. The clients of `locks`, `limits`
+//! Clients. Each layer uses the next: `typed`, `ordered`, `raw`, `sessions`, `route`, `remote`,
+//! `reply`, `succession`, `dialler`, `directory`, `greeter`, `identity`. The clients of `locks`, `limits`
 //! and the `store` are built on the first two, and `services` makes them.
 
 mod builder;
@@ -11,8 +11,10 @@ mod identity;
 mod limits;
 #[cfg(feature = "lock")]
 mod locks;
+mod ordered;
 mod raw;
 mod remote;
+mod reply;
 mod route;
 #[cfg(any(feature = "limit", feature = "store"))]
 mod services;

@@ -1,5 +1,6 @@
 //! The server's end of the client protocol, for clients in this process and in others.
 
+mod answered;
 mod backup;
 mod budget;
 mod build;
@@ -7,6 +8,7 @@ mod builtin;
 mod connections;
 mod doors;
 mod gate;
+mod joined;
 mod listener;
 mod memory;
 mod open_calls;
@@ -15,6 +17,7 @@ mod reachability;
 mod readiness;
 mod service;
 
+pub(crate) use answered::Part;
 pub(crate) use builtin::{loaded_status, open, propose};
 pub(crate) use doors::Doors;
 pub(crate) use gate::{Gate, Question, Rules};

@@ -30,7 +30,7 @@ use synod_core::session::{Admission, SessionCommand, SessionResponse, SessionTab
 use synod_core::{Chunks, ClusterId, Decode as _, Encode as _, LogIndex, NodeId};
 
 use crate::api::Step;
-use crate::builtin::{Addressed, FENCED, ServiceControl};
+use crate::builtin::{Addressed, FENCED, ServiceControl, in_order};
 use crate::durable::Result;
 use crate::encoding::{describe, failure};
 use crate::failure::{LACKS_IMPORT, as_text};
@@ -216,7 +216,7 @@ impl Engine {
         }
     }
 
-    fn answer(&mut self, index: LogIndex, entry: SessionCommand) -> Result<Bytes> {
+    fn answer(&mut self, index: LogIndex, mut entry: SessionCommand) -> Result<Bytes> {
         // This spares all entries of a batch but the first a call.
         if !matches!(self.batch, Batch::Open) {
             self.begin(index)?;
@@ -244,7 +244,14 @@ impl Engine {
             self.check_origin(None)?;
         }
 
-        let admission = self.sessions.admit(index, entry);
+        let admission = if let SessionCommand::Command { command, .. } = &mut entry
+            && self.shared.has_format_2()
+            && in_order::unmark(command)
+        {
+            self.sessions.admit_in_order(index, entry)
+        } else {
+            self.sessions.admit(index, entry)
+        };
         if let Some(control) = control {
             self.control(index, control, had_begun)?;
         }

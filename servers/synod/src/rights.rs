@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use synod_core::NodeId;
-use synod_core::client::{ClientAnswer, ClientCall};
+use synod_core::client::{ClientAnswer, ClientCall, ClientRequest};
 use synod_node::stream::{ANY_NODE, BoxStream, Identity, Secured, Security};
 
 use crate::error::StartError;
@@ -95,17 +95,19 @@ impl Right {
 
 /// Returns the rights that a request needs. [The manual](crate::manual::operating::tls#rights) has
 /// the same table.
-const fn needs(request: &Request) -> &'static [Right] {
+fn needs(request: &Request) -> &'static [Right] {
     match request {
         Request::Hello(..) => &[],
         Request::Call(Call::Recent(_)) => &[Right::Read],
-        Request::Call(Call::Session(request)) => match request.call {
-            ClientCall::Read { .. } => &[Right::Read],
+        Request::Call(call) => {
             // A session is an entry of the log, and can displace the session of another client.
-            ClientCall::Open { .. } | ClientCall::Command { .. } | ClientCall::Close { .. } => {
-                &[Right::Write]
+            let is_read = |it: &&ClientRequest| matches!(it.call, ClientCall::Read { .. });
+            match call.requests().iter().filter(is_read).count() {
+                0 => &[Right::Write],
+                reads if reads == call.requests().len() => &[Right::Read],
+                _ => &[Right::Read, Right::Write],
             }
-        },
+        }
         Request::Admin(operation) => match operation {
             // Clients find the nodes with these, and probes watch them. They reveal no data.
             Operation::Status | Operation::Details | Operation::Roster | Operation::Ready => &[],

@@ -124,6 +124,8 @@ pub struct Roster {
     /// Whether the cluster has begun with a restore or a recovery. A node that has not received
     /// the log yet omits it, and so do releases up to 0.1.3.
     pub(crate) is_restored: Option<bool>,
+    /// Whether the node takes requests that travel together. It can only follow `is_restored`.
+    pub(crate) joins: Option<bool>,
 }
 
 /// The name and the addresses of a node.
@@ -250,7 +252,7 @@ synod_core::codec! {
     struct PeerDetails { node, matched, in_flight_bytes, state, silent_ms };
     struct Roster {
         node, cluster_id, cluster_name, cluster_key, entries, longest_command as trailing,
-        is_restored as trailing,
+        is_restored as trailing, joins as trailing,
     };
     struct RosterEntry { node, name, address, client_address, is_running };
 }

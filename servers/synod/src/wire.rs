@@ -32,6 +32,9 @@ pub(crate) const SLOW_SYNCS: Duration = Duration::from_secs(30);
 /// The time-out for each chunk of a backup.
 pub(crate) const CHUNK_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// The most requests that travel together.
+const MAX_JOINED: u32 = 256;
+
 /// A request of a client.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) enum Request {
@@ -80,6 +83,27 @@ pub(crate) enum Call {
     Session(ClientRequest),
     /// A query with bounded staleness.
     Recent(RecentQuery),
+    Many(Many),
+}
+
+/// Commands, or queries of one level, that travel together. Only a server whose roster says so knows
+/// them.
+///
+/// The response is [`Response::Many`], or one [`Response::Call`] that holds for all. The numbers that
+/// follow `id` are reserved, one for each request.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct Many {
+    pub(crate) id: RequestId,
+    /// Whether each command must be applied after the one before it in its session.
+    pub(crate) is_ordered: bool,
+    pub(crate) requests: Vec<ClientRequest>,
+}
+
+impl Many {
+    /// Returns the number under which the request at `position` gets a response of its own.
+    pub(crate) const fn id_of(id: RequestId, position: usize) -> RequestId {
+        RequestId(id.0.wrapping_add(1 + position as u64))
+    }
 }
 
 /// A query that any replica may answer if it is fresh enough.
@@ -112,30 +136,34 @@ pub(crate) enum Response {
     Chunk(Bytes),
     Roster(Box<Roster>),
     Verified(Box<Verification>),
+    /// The responses to the [`Many`] with this number. Each missing one follows on its own.
+    Many(RequestId, Vec<Option<ClientResponse>>),
 }
 
 impl Call {
-    /// Returns the query, if this is a read.
-    pub(crate) const fn query(&self) -> Option<&Bytes> {
+    /// Returns the requests of sessions.
+    pub(crate) fn requests(&self) -> &[ClientRequest] {
         match self {
-            Self::Session(request) => match &request.call {
-                ClientCall::Read { query, .. } => Some(query),
-                ClientCall::Open { .. } | ClientCall::Command { .. } | ClientCall::Close { .. } => {
-                    None
-                }
-            },
-            Self::Recent(asked) => Some(&asked.query),
+            Self::Session(request) => std::slice::from_ref(request),
+            Self::Many(many) => &many.requests,
+            Self::Recent(_) => &[],
         }
     }
 
-    /// Returns the command, if this is one.
-    pub(crate) const fn command(&self) -> Option<&Bytes> {
-        match self {
-            Self::Session(ClientRequest {
-                call: ClientCall::Command { command, .. },
-                ..
-            }) => Some(command),
-            Self::Session(_) | Self::Recent(_) => None,
+    /// Returns the query, if this is a read. Of several, it is the first.
+    pub(crate) fn query(&self) -> Option<&Bytes> {
+        match (self, self.requests().first().map(|it| &it.call)) {
+            (Self::Recent(RecentQuery { query, .. }), _)
+            | (_, Some(ClientCall::Read { query, .. })) => Some(query),
+            _ => None,
+        }
+    }
+
+    /// Returns the command, if this is one. Of several, it is the first.
+    pub(crate) fn command(&self) -> Option<&Bytes> {
+        match &self.requests().first()?.call {
+            ClientCall::Command { command, .. } => Some(command),
+            _ => None,
         }
     }
 
@@ -143,7 +171,7 @@ impl Call {
     pub(crate) const fn response(&self, answer: ClientAnswer) -> ClientResponse {
         let (id, attempt) = match self {
             Self::Session(request) => (request.id, request.attempt),
-            Self::Recent(query) => (query.id, 1),
+            Self::Recent(RecentQuery { id, .. }) | Self::Many(Many { id, .. }) => (*id, 1),
         };
         ClientResponse {
             id,
@@ -157,7 +185,7 @@ impl Call {
     pub(crate) const fn id_mut(&mut self) -> &mut RequestId {
         match self {
             Self::Session(request) => &mut request.id,
-            Self::Recent(query) => &mut query.id,
+            Self::Recent(RecentQuery { id, .. }) | Self::Many(Many { id, .. }) => id,
         }
     }
 }
@@ -166,6 +194,12 @@ impl Call {
 pub(crate) fn excess(request: &Bytes, limit: usize) -> Option<String> {
     let len = request.len();
     (len > limit).then(|| format!("the request has {len} bytes, the limit is {limit}"))
+}
+
+/// Does the same for a command, with the usual cause.
+pub(crate) fn long_command(command: &Bytes, limit: usize) -> Option<String> {
+    let advice = "in an encoded value, a `Vec<u8>` grows by about half, and `Bytes` does not";
+    excess(command, limit).map(|why| format!("{why}; {advice}"))
 }
 
 /// Returns the hash by which a watch compares answers.
@@ -195,6 +229,7 @@ synod_core::codec! {
         17 => Admin(Operation::RecoverThrough(last)),
         32 => Hello(cluster, node),
         33 => Call(Call::Recent(RecentQuery { id, query, max_staleness as nanos, seen, unless })),
+        34 => Call(Call::Many(Many { id, is_ordered, requests via joined })),
     };
 
     enum Response: "response" {
@@ -208,7 +243,21 @@ synod_core::codec! {
         7 => Chunk(chunk),
         8 => Roster(roster via extensible),
         9 => Verified(found via extensible),
+        10 => Many(id, responses),
     };
+}
+
+/// Decodes requests that travel together. Each takes memory, so their number has a limit.
+fn joined(input: &mut Bytes) -> Result<Vec<ClientRequest>, DecodeError> {
+    let count = u32::decode(&mut input.clone())?;
+    if count > MAX_JOINED {
+        return Err(DecodeError::TooLong {
+            what: "the number of joined requests",
+            len: count.into(),
+            limit: MAX_JOINED.into(),
+        });
+    }
+    Vec::decode(input)
 }
 
 /// Decodes the last value of a response. Skips the fields of later versions.

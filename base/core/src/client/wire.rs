@@ -73,6 +73,16 @@ pub enum ClientCall {
 }
 
 impl ClientCall {
+    /// Returns the length of the command or the query.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn payload_bytes(&self) -> usize {
+        match self {
+            Self::Command { command: it, .. } | Self::Read { query: it, .. } => it.len(),
+            Self::Open { .. } | Self::Close { .. } => 0,
+        }
+    }
+
     /// Returns the command that the node proposes to the log. `time` is the node's own clock, in ms
     /// since the Unix epoch. Returns `None` for a read, which is not proposed.
     #[must_use]

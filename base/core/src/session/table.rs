@@ -14,6 +14,10 @@ use crate::machine::{LogIndex, QueueMap};
 /// The size of a kept response in addition to its bytes.
 const OVERHEAD: u64 = 64;
 
+/// The window of [`SessionTable::admit_in_order`]. It is a rule of the log, and cannot change.
+#[doc(hidden)]
+pub const ORDERED_WINDOW: u32 = 1024;
+
 /// The upper half of the nonces of protected sessions. When the response cache is full, such a
 /// session loses responses instead of being evicted. The nonce has this flag because the log of an
 /// earlier version must keep its meaning: replicas that replay it must decide as the others did.
@@ -24,8 +28,9 @@ const PROTECTED: u64 = 0x5359_4e44;
 /// Turns a random number into the nonce of a protected session. Such a session is evicted only when
 /// it has expired, or as the least recently used one of too many. Its kept responses may be dropped
 /// earlier; a retry then gets [`SessionResponse::Stale`].
+#[doc(hidden)]
 #[must_use]
-pub(crate) const fn protected_session_nonce(random: u64) -> u64 {
+pub const fn protected_session_nonce(random: u64) -> u64 {
     PROTECTED << 32 | random >> 32
 }
 
@@ -125,6 +130,27 @@ impl SessionTable {
     /// Decides what to do with the command at `index`. Call this once for every committed command,
     /// in order.
     pub fn admit(&mut self, index: LogIndex, command: SessionCommand) -> Admission {
+        self.admit_within(index, command, self.limits.window)
+    }
+
+    /// Does the same for a command that must follow the one with the number before it. Until that
+    /// one is applied, the answer is [`SessionResponse::Ahead`].
+    #[doc(hidden)]
+    pub fn admit_in_order(&mut self, index: LogIndex, command: SessionCommand) -> Admission {
+        if let SessionCommand::Command { client, seq, .. } = &command
+            && let Some(session) = self.sessions.get(client)
+        {
+            // The last applied command stays in `done`, because its own `below` is not beyond it.
+            let last = session.done.iter().next_back();
+            if *seq > last.map_or(session.below, |(seq, _)| seq.saturating_add(1)) {
+                return Admission::Answer(SessionResponse::Ahead);
+            }
+        }
+        self.admit_within(index, command, ORDERED_WINDOW)
+    }
+
+    #[inline]
+    fn admit_within(&mut self, index: LogIndex, command: SessionCommand, window: u32) -> Admission {
         Admission::Answer(match command {
             SessionCommand::Plain(command) => return Admission::ApplyPlain(command),
             SessionCommand::Open { nonce, time } => {
@@ -139,7 +165,7 @@ impl SessionTable {
                 command,
             } => {
                 self.advance(time);
-                match self.check(index, client, seq, below) {
+                match self.check(index, client, seq, below, window.into()) {
                     Some(answer) => answer,
                     None => {
                         return Admission::Apply {
@@ -247,8 +273,8 @@ impl SessionTable {
         client: ClientId,
         seq: u64,
         below: u64,
+        window: u64,
     ) -> Option<SessionResponse> {
-        let window = u64::from(self.limits.window);
         let Some((session, cached_bytes)) = self.mark_used(index, client) else {
             return Some(SessionResponse::Expired);
         };

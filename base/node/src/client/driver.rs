@@ -6,20 +6,16 @@ use core::future::poll_fn;
 use core::task::{Context, Poll};
 use core::time::Duration;
 
-use futures::future::FutureExt;
-use synod_core::client::{ClientFull, ClientOutput, ClientRequest, RequestId};
+use synod_core::client::{ClientFull, ClientOutput, RequestId};
 use synod_core::machine::QueueMap;
-use synod_core::{Client, Clock, Instant, NodeId};
+use synod_core::{Client, Clock, Instant};
 
+use super::ClientTransport;
+use super::attempts::Attempts;
 use super::handle::{ClientCallError, ClientReply, Request, RequestResult, Shared};
-use super::{AskError, Asking, ClientTransport};
 use crate::driver::Timer;
 use crate::mailbox::Promise;
 use crate::sync::Wakers;
-
-/// The most open attempts; beyond it the oldest is dropped. An attempt that the machine has given
-/// up may still bring an answer, which makes the next attempt unnecessary.
-const ATTEMPTS: usize = 256;
 
 /// The most requests that one round takes.
 const REQUESTS: usize = 1024;
@@ -52,22 +48,6 @@ struct Requests {
     end_by: Option<Instant>,
 }
 
-/// The requests that the transport works on, the oldest first. They are few and mostly end together,
-/// so polling all of them once in a turn costs less than a waker for each.
-#[derive(Default)]
-struct Attempts<'a> {
-    open: VecDeque<Attempt<'a>>,
-    /// The number of attempts at the front that this turn has polled.
-    polled: usize,
-}
-
-/// One request to one node.
-struct Attempt<'a> {
-    to: NodeId,
-    request: ClientRequest,
-    asking: Asking<'a>,
-}
-
 impl<T: ClientTransport, C: Clock> ClientDriver<T, C> {
     pub(super) fn new(machine: Client, transport: T, clock: C, shared: Arc<Shared>) -> Self {
         Self {
@@ -93,18 +73,18 @@ impl<T: ClientTransport, C: Clock> ClientDriver<T, C> {
             clock,
             mut requests,
         } = self;
-        let mut attempts = Attempts::default();
+        let mut attempts = Attempts::new(&transport);
         let mut timer = Timer::new();
         poll_fn(|cx| {
             if let Some(nodes) = transport.changed_nodes() {
                 requests.machine.set_nodes(nodes).ok();
             }
-            attempts.polled = 0;
+            attempts.begin_turn();
             for _ in 0..ROUNDS {
                 let now = clock.now();
                 let mut busy = requests.take(cx, now);
                 busy |= attempts.poll(cx, now, &mut requests.machine);
-                busy |= attempts.start(&transport, &mut requests, now);
+                busy |= requests.start(&mut attempts, now);
                 if requests.has_ended(&attempts, now) {
                     return Poll::Ready(());
                 }
@@ -165,6 +145,32 @@ impl Requests {
         }
     }
 
+    /// Carries out the outputs of the machine.
+    fn start(&mut self, attempts: &mut Attempts<'_, impl ClientTransport>, now: Instant) -> bool {
+        let mut busy = false;
+        if self.closing && self.pending.is_empty() && self.end_by.is_none() {
+            self.end_by = Some(now + CLOSE_TIMEOUT);
+            // All requests are answered, so no result of these attempts is needed.
+            attempts.clear();
+            self.machine.close();
+            busy = true;
+        }
+        while let Some(output) = self.machine.poll() {
+            busy = true;
+            match output {
+                ClientOutput::Send { to, request } => attempts.add(to, request),
+                ClientOutput::Done {
+                    id,
+                    response,
+                    index,
+                } => self.resolve(id, Ok(ClientReply { response, index })),
+                ClientOutput::Failed { id, error } => self.resolve(id, Err(error.into())),
+            }
+        }
+        attempts.flush();
+        busy
+    }
+
     /// Answers requests that the machine does not have yet: they have not taken effect.
     fn refuse(&mut self) {
         let request = core::mem::take(&mut self.queued);
@@ -193,8 +199,8 @@ impl Requests {
     }
 
     /// Returns whether the session is closed, or the time for that has passed.
-    fn has_ended(&self, attempts: &Attempts<'_>, now: Instant) -> bool {
-        let is_closed = |until| attempts.open.is_empty() || now >= until;
+    fn has_ended(&self, attempts: &Attempts<'_, impl ClientTransport>, now: Instant) -> bool {
+        let is_closed = |until| attempts.is_empty() || now >= until;
         self.end_by.is_some_and(is_closed)
     }
 }
@@ -204,74 +210,6 @@ impl Drop for Requests {
         self.refuse();
         self.pending = QueueMap::default();
         self.shared.status.end();
-    }
-}
-
-impl<'a> Attempts<'a> {
-    /// Tells the machine the results of attempts.
-    fn poll(&mut self, cx: &mut Context<'_>, now: Instant, machine: &mut Client) -> bool {
-        let before = self.open.len();
-        while let Some(Attempt {
-            to,
-            request,
-            asking,
-        }) = self.open.get_mut(self.polled)
-        {
-            let Poll::Ready(answer) = asking.poll_unpin(cx) else {
-                self.polled += 1;
-                continue;
-            };
-            match answer {
-                Ok(response) => machine.answer(now, *to, response),
-                Err(AskError::Undelivered) => machine.undelivered(now, *to, request),
-                Err(AskError::Broken) => machine.unreachable(now, *to),
-            }
-            self.open.remove(self.polled);
-        }
-        self.open.len() < before
-    }
-
-    /// Carries out the outputs of the machine.
-    fn start<T: ClientTransport>(
-        &mut self,
-        transport: &'a T,
-        requests: &mut Requests,
-        now: Instant,
-    ) -> bool {
-        let mut busy = false;
-        if requests.closing && requests.pending.is_empty() && requests.end_by.is_none() {
-            requests.end_by = Some(now + CLOSE_TIMEOUT);
-            // All requests are answered, so no result of these attempts is needed.
-            *self = Self::default();
-            requests.machine.close();
-            busy = true;
-        }
-        while let Some(output) = requests.machine.poll() {
-            busy = true;
-            match output {
-                ClientOutput::Send { to, request } => self.send(transport, to, request),
-                ClientOutput::Done {
-                    id,
-                    response,
-                    index,
-                } => requests.resolve(id, Ok(ClientReply { response, index })),
-                ClientOutput::Failed { id, error } => requests.resolve(id, Err(error.into())),
-            }
-        }
-        busy
-    }
-
-    fn send<T: ClientTransport>(&mut self, transport: &'a T, to: NodeId, request: ClientRequest) {
-        if self.open.len() >= ATTEMPTS {
-            self.open.pop_front();
-            self.polled = self.polled.saturating_sub(1);
-        }
-        let asking = transport.ask(to, request.clone());
-        self.open.push_back(Attempt {
-            to,
-            request,
-            asking,
-        });
     }
 }
 

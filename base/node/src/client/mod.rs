@@ -6,6 +6,7 @@
 //! process. On the nodes, [`Handle::serve`](crate::Handle::serve) answers them, with a state
 //! machine that is wrapped in [`Sessions`](synod_core::Sessions).
 
+mod attempts;
 mod driver;
 mod handle;
 
@@ -60,6 +61,13 @@ pub trait ClientTransport: Send + Sync {
     /// [`AskError::Broken`].
     async fn ask(&self, to: NodeId, request: ClientRequest) -> Result<ClientResponse, AskError>;
 
+    /// Sends the first attempts of several commands, or of queries of one level, together. Returns
+    /// `None` if each needs its own [`ask`](Self::ask).
+    #[doc(hidden)]
+    fn ask_many(&self, _to: NodeId, _requests: &[ClientRequest]) -> Option<AskingMany<'_>> {
+        None
+    }
+
     /// Returns the nodes of the service if they have changed since the last call, for
     /// [`Client::set_nodes`]. The driver calls this whenever it runs, and ignores an invalid list.
     fn changed_nodes(&self) -> Option<Vec<NodeId>> {
@@ -71,6 +79,31 @@ pub trait ClientTransport: Send + Sync {
 /// a second time.
 type Asking<'a> = futures::future::BoxFuture<'a, Result<ClientResponse, AskError>>;
 
+/// The future of [`ClientTransport::ask_many`], with an outcome for each request.
+type AskingMany<'a> = futures::future::BoxFuture<'a, Result<Vec<Joined<'a>>, AskError>>;
+
+/// The outcome of a request that has travelled with others.
+#[doc(hidden)]
+pub enum Joined<'a> {
+    Answered(ClientResponse),
+    /// It takes longer than the others, and goes on alone.
+    Open(Asking<'a>),
+}
+
+impl core::fmt::Debug for Joined<'_> {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        f.debug_struct("Joined").finish_non_exhaustive()
+    }
+}
+
+/// Returns whether a further request may travel with `count` others, if all have `bytes` together. A
+/// server reads so few bytes without a reservation of memory.
+#[doc(hidden)]
+#[must_use]
+pub const fn has_room_to_join(count: usize, bytes: usize) -> bool {
+    count == 0 || count < 64 && bytes <= 12 << 10
+}
+
 macro_rules! forward_client_transport {
     ($pointer:ident) => {
         impl<T: ClientTransport + ?Sized> ClientTransport for $pointer<T> {
@@ -80,6 +113,10 @@ macro_rules! forward_client_transport {
                 Self: 'f,
             {
                 (**self).ask(to, request)
+            }
+
+            fn ask_many(&self, to: NodeId, requests: &[ClientRequest]) -> Option<AskingMany<'_>> {
+                (**self).ask_many(to, requests)
             }
 
             fn changed_nodes(&self) -> Option<Vec<NodeId>> {

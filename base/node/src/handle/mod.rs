@@ -131,14 +131,18 @@ impl Handle {
     /// once all are decided. The queue accepts or rejects them together; afterwards each succeeds
     /// or fails on its own.
     pub fn propose_many(&self, commands: impl IntoIterator<Item = Bytes>) -> Proposals {
-        let mut commands: Vec<Bytes> = commands.into_iter().collect();
-        if commands.is_empty() {
-            return Proposals::failed(Vec::new());
-        }
+        let commands: Vec<Bytes> = commands.into_iter().collect();
         if !commands.iter().all(|c| self.shared.sessions.accepts(c)) {
             let commands = commands.into_iter();
             let failed = commands.map(|command| Err(self.not_a_session_command(command)));
             return Proposals::failed(failed.collect());
+        }
+        self.propose_many_accepted(commands)
+    }
+
+    fn propose_many_accepted(&self, mut commands: Vec<Bytes>) -> Proposals {
+        if commands.is_empty() {
+            return Proposals::failed(Vec::new());
         }
         let cost = Cost {
             requests: commands.len(),

@@ -5,6 +5,7 @@ use core::pin::Pin;
 use core::task::{Poll, ready};
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use bytes::BytesMut;
 use synod_core::client::{ClientAnswer, ClientCall, ClientRequest, ClientResponse, RequestId};
 use synod_core::session::{ClientId, SessionCommand, SessionResponse};
 use synod_core::{Decode, Encode, LogIndex, ReadLevel, Refusal};
@@ -16,6 +17,9 @@ use crate::mailbox::Cost;
 /// The refusal of clients by a state machine without sessions.
 const NO_SESSIONS: &str = "the state machine is not wrapped in `Sessions`: it has applied a client's \
                            request for a session as if it were one of its own commands";
+
+/// The most bytes of an entry beside its command.
+const HEADER_BYTES: usize = 40;
 
 /// A call that was given to the node, or the reason why it was not.
 enum Submitted {
@@ -47,7 +51,7 @@ impl Handle {
                 self.session_time()
             }
         };
-        self.submit(request, time).await
+        self.serve_now(request, time).await
     }
 
     /// Returns the time that [`serve`](Self::serve) gives to a command now, in ms since the Unix
@@ -93,11 +97,16 @@ impl Handle {
     /// Unix epoch. Idle sessions expire by this time. It is used as given, whereas
     /// [`serve`](Self::serve) protects sessions from a wrong clock of this server.
     pub async fn serve_at(&self, request: ClientRequest, unix_ms: u64) -> ClientResponse {
-        self.submit(request, unix_ms).await
+        self.serve_now(request, unix_ms).await
     }
 
     /// Queues a request. An `async fn` would keep copies of it while it waits.
-    fn submit(&self, request: ClientRequest, unix_ms: u64) -> impl Future<Output = ClientResponse> {
+    #[doc(hidden)]
+    pub fn serve_now(
+        &self,
+        request: ClientRequest,
+        unix_ms: u64,
+    ) -> impl Future<Output = ClientResponse> + Unpin {
         let submitted = match request.call {
             ClientCall::Read { query, level } => Submitted::Read(self.read(query, level)),
             write => match write.into_command(unix_ms) {
@@ -106,6 +115,35 @@ impl Handle {
             },
         };
         submitted.response(self, request.id, request.attempt)
+    }
+
+    /// Answers commands of open sessions as [`serve`](Self::serve) does, with one proposal.
+    #[doc(hidden)]
+    pub async fn serve_many(&self, commands: Vec<ClientRequest>) -> Vec<ClientResponse> {
+        let time = self.session_time();
+        let numbers = Vec::from_iter(commands.iter().map(|it| (it.id, it.attempt)));
+        // One buffer has all entries.
+        let mut buffer = BytesMut::with_capacity(
+            commands
+                .iter()
+                .map(|it| it.call.payload_bytes() + HEADER_BYTES)
+                .sum(),
+        );
+        let entries = commands.into_iter().map(|request| {
+            let command = request.call.into_command(time);
+            command.expect("a read is no command").encode(&mut buffer);
+            buffer.split().freeze()
+        });
+        let results = self.propose_many_accepted(entries.collect()).await;
+
+        let leader = self.leader();
+        let respond = |((id, attempt), result)| ClientResponse {
+            id,
+            attempt,
+            leader,
+            answer: answer_command(self, result, false),
+        };
+        numbers.into_iter().zip(results).map(respond).collect()
     }
 
     fn respond(&self, id: RequestId, attempt: u32, answer: ClientAnswer) -> ClientResponse {
@@ -153,7 +191,7 @@ impl Submitted {
         node: &Handle,
         id: RequestId,
         attempt: u32,
-    ) -> impl Future<Output = ClientResponse> {
+    ) -> impl Future<Output = ClientResponse> + Unpin {
         poll_fn(move |cx| {
             let opens = matches!(self, Self::Open(_));
             let answer = match &mut self {

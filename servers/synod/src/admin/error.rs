@@ -165,6 +165,7 @@ pub(super) fn reason(response: Response) -> String {
         | Response::Details(_)
         | Response::Roster(_)
         | Response::Verified(_)
+        | Response::Many(..)
         | Response::Chunk(_) => "its response does not fit the request".into(),
     }
 }

@@ -5,6 +5,7 @@
 //! | 1, … | a value of the application: see `encoding` |
 //! | 2, the tag of a service, … | a request to that service |
 //! | 2, 0, a token, the name of a lock, … | a command of the application that needs this grant |
+//! | 2, 254, … | a command that keeps its order: see `in_order` |
 //! | 2, 255, … | an entry of a server for all services: see `control` |
 //!
 //! A server of a release without services refuses all but the first, as values of an unknown format.
@@ -15,6 +16,7 @@ use bytes::{Buf as _, Bytes};
 use synod_core::Decode as _;
 
 use super::control::ServiceControl;
+use super::in_order;
 
 /// The first byte of an encoded value, and of each request that the client of a service sends.
 const VALUE: u8 = 1;
@@ -81,6 +83,10 @@ impl BuiltIn {
         if let Some(control) = ServiceControl::parse(command) {
             return Some((format!("services: {control:?}"), None));
         }
+        let mut inner = command.clone();
+        if in_order::unmark(&mut inner) {
+            return Some(("in order".into(), Some(inner)));
+        }
         Some(match Addressed::parse(command)? {
             Addressed::Service(service, request) => {
                 (format!("service {service}: {}", quote(&request)), None)
@@ -100,6 +106,8 @@ impl BuiltIn {
     /// `synod-ctl`.
     #[doc(hidden)]
     pub fn fits_typed_state(command: &Bytes) -> bool {
+        let command = &mut command.clone();
+        in_order::unmark(command);
         match Addressed::parse(command) {
             Some(Addressed::Service(_, inner) | Addressed::Fenced { command: inner, .. }) => {
                 inner.starts_with(&[VALUE])

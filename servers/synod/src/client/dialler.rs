@@ -67,6 +67,7 @@ pub(crate) struct Connection {
     pub(crate) epoch: u64,
     /// Whether the server may get commands.
     pub(super) serves: bool,
+    pub(super) joins: bool,
     _in_use: Arc<()>,
 }
 
@@ -164,6 +165,7 @@ impl Dialler {
             address: address.into(),
             epoch: directory.epoch,
             serves: directory.serves(&answer),
+            joins: answer.joins,
             _in_use: in_use,
         })
     }

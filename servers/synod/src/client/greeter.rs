@@ -40,6 +40,8 @@ pub(crate) struct Answer {
     pub(super) roster: Option<Vec<RosterEntry>>,
     /// Whether its cluster has begun with a restore or a recovery, if the server knows.
     pub(super) is_restored: Option<bool>,
+    /// Whether the server takes requests that travel together.
+    pub(super) joins: bool,
 }
 
 /// A connection, and the nodes that its other end has proved to be.
@@ -76,8 +78,9 @@ impl Greeter {
         let mut secured = open().await?;
         match secured.0.exchange(&Request::Admin(Operation::Roster)).await {
             Ok(Response::Roster(roster)) => {
-                let longest = roster.longest_command.map(usize::try_from);
-                secured.0.allow(longest.and_then(Result::ok).unwrap_or(0));
+                if let Some(Ok(longest)) = roster.longest_command.map(usize::try_from) {
+                    secured.0.allow(longest);
+                }
                 return Ok((secured, Answer::from(*roster)));
             }
             Ok(Response::Refused(None, why)) => return Err(io::Error::other(why)),
@@ -106,6 +109,7 @@ impl Greeter {
             cluster: Identity { id, name, key },
             roster: None,
             is_restored: None,
+            joins: false,
         };
         Ok((secured, answer))
     }
@@ -160,6 +164,7 @@ impl From<Roster> for Answer {
             },
             roster: Some(roster.entries),
             is_restored: roster.is_restored,
+            joins: roster.joins == Some(true),
         }
     }
 }

@@ -14,7 +14,7 @@ use synod_time::{Backoff, timeout};
 
 use super::Route;
 use super::directory::Replacement;
-use super::sessions::{Counted, Sessions};
+use super::sessions::{Counted, SESSIONS, Sessions};
 use crate::builtin::BuiltIn;
 use crate::error::RequestError;
 use crate::runtime::{fresh_seed, lock};
@@ -37,7 +37,7 @@ const MAX_RECENT: u32 = 2048;
 #[derive(Clone)]
 pub struct RawClient {
     shared: Arc<Shared>,
-    timeout: Duration,
+    pub(super) timeout: Duration,
     /// Whether watches move to the leader, which applies an entry one message before the followers.
     pub(crate) prefers_leader: bool,
     /// Whether its calls leave the report of a replaced cluster to those of its clones.
@@ -61,7 +61,7 @@ struct Shared {
 
 /// A call or a watch. When the cluster is replaced, all running calls and watches fail once. If no
 /// call is running, the next call fails.
-struct Caller {
+pub(super) struct Caller {
     /// The epoch of the last replacement that needs no report by this call or watch.
     reported: u64,
     /// Whether a report by this caller counts for the whole client. That of a running watch does
@@ -202,7 +202,11 @@ impl RawClient {
         }
     }
 
-    fn address(&self, request: Bytes) -> Bytes {
+    pub(super) fn route(&self) -> &Arc<Route> {
+        &self.shared.route
+    }
+
+    pub(super) fn address(&self, request: Bytes) -> Bytes {
         match self.shared.service {
             Some(service) => service.address(&request),
             None => request,
@@ -219,7 +223,7 @@ impl RawClient {
         Arc::clone(&sessions)
     }
 
-    fn caller(&self) -> Caller {
+    pub(super) fn caller(&self) -> Caller {
         Caller {
             reported: self.shared.reported.load(Relaxed),
             marks_reported: true,
@@ -227,7 +231,7 @@ impl RawClient {
     }
 
     /// Returns the sessions for an attempt. Fails once for each caller if the cluster was replaced.
-    fn sessions_for(&self, caller: &mut Caller) -> Result<Arc<Sessions>, RequestError> {
+    pub(super) fn sessions_for(&self, caller: &mut Caller) -> Result<Arc<Sessions>, RequestError> {
         let sessions = self.sessions();
         match &sessions.replacement {
             Some(Replacement { epoch, text })
@@ -362,7 +366,7 @@ impl RawClient {
         self.finish(&self.sessions(), Err(ClientError::TimedOut.into()))
     }
 
-    fn finish(
+    pub(super) fn finish(
         &self,
         sessions: &Sessions,
         result: Result<ClientReply, ClientCallError>,
@@ -378,7 +382,12 @@ impl RawClient {
             Failed(ClientError::ResponseLost) => {
                 RequestError::ResultLost("it is too long, or was no longer kept for a retry".into())
             }
-            Full(_) | FullBytes(_) => RequestError::Overloaded(error.to_string()),
+            // The client chooses the session with the fewest requests, so all are full.
+            Full(limit) => RequestError::Overloaded(format!(
+                "{} requests wait already; submit many commands with `submit_all`",
+                limit * SESSIONS
+            )),
+            FullBytes(_) => RequestError::Overloaded(error.to_string()),
             Closed => RequestError::Refused("the runtime of this client has ended".into()),
             _ => RequestError::Unknown { hint: hint() },
         })?;

@@ -5,9 +5,9 @@ use std::io;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::task::Poll;
 
+use futures::StreamExt as _;
 use futures::channel::{mpsc, oneshot};
-use futures::{FutureExt as _, StreamExt as _};
-use synod_core::client::{ClientAnswer, ClientCall, ClientResponse, RequestId};
+use synod_core::client::{ClientAnswer, ClientCall, ClientRequest, ClientResponse, RequestId};
 use synod_core::machine::QueueMap;
 use synod_core::{Clock as _, NodeId, ReadLevel};
 use synod_monitor::Task;
@@ -15,14 +15,12 @@ use synod_node::client::AskError;
 
 use super::dialler::{Connection, Dialler};
 use super::directory::Directory;
+use super::reply::{Part, Reply, answer};
 use super::succession::Succession;
 use crate::runtime::lock;
-use crate::wire::{Call, KeepAlive, Request, Response, Watchdog, excess};
+use crate::wire::{Call, KeepAlive, Many, Request, Response, Watchdog, long_command};
 
-type Reply = oneshot::Sender<Result<ClientResponse, AskError>>;
-
-/// A call, with the receivers of its response and of its keep-alives.
-type Queued = (Call, Reply, Option<Arc<KeepAlive>>);
+type Queued = (Call, Reply);
 
 /// The calls that wait for a connection. The sessions limit their number, and the watchdog their age.
 type Queue = mpsc::UnboundedReceiver<Queued>;
@@ -58,9 +56,10 @@ impl Link {
         !self.queue.is_closed() && self.epoch == directory.epoch
     }
 
-    fn send(&self, queued: Queued) -> Result<(), AskError> {
-        let sent = self.queue.unbounded_send(queued);
-        sent.map_err(|_| AskError::Undelivered)
+    fn send(&self, queued: Queued) {
+        if let Err(closed) = self.queue.unbounded_send(queued) {
+            closed.into_inner().1.send(Err(AskError::Undelivered));
+        }
     }
 }
 
@@ -80,49 +79,65 @@ impl Remote {
         &self,
         epoch: u64,
         to: NodeId,
-        call: Call,
+        mut call: Call,
         alive: Option<Arc<KeepAlive>>,
     ) -> impl Future<Output = Result<ClientResponse, AskError>> {
-        let (reply, mut response) = oneshot::channel();
+        let (id, (sender, response)) = (*call.id_mut(), oneshot::channel());
         // A single retry is usual, for example after a witness was asked.
         let is_stuck = matches!(&call, Call::Session(request) if request.attempt > 2);
-        let queued = self.enqueue(epoch, to, (call, reply, alive));
-        if is_stuck || queued.is_err() && self.dialler.directory().routes.is_empty() {
+        let has_routes = self.enqueue(epoch, to, (call, Reply::One { id, sender, alive }));
+        if is_stuck || !has_routes {
             self.dialler.refresh();
         }
-        poll_fn(move |cx| {
-            queued?;
-            let response = response.poll_unpin(cx);
-            response.map(|it| it.unwrap_or(Err(AskError::Broken)))
-        })
+        answer(response)
     }
 
-    fn enqueue(&self, epoch: u64, to: NodeId, queued: Queued) -> Result<(), AskError> {
+    /// Does the same for requests that travel together.
+    pub(super) fn call_many(
+        &self,
+        epoch: u64,
+        to: NodeId,
+        many: Many,
+    ) -> impl Future<Output = Result<Vec<Part<'static>>, AskError>> + use<> {
+        let ids = many.requests.iter().map(|it| it.id).collect();
+        let (sender, parts) = oneshot::channel();
+        if !self.enqueue(epoch, to, (Call::Many(many), Reply::Many { ids, sender })) {
+            self.dialler.refresh();
+        }
+        answer(parts)
+    }
+
+    /// Returns `false` if the client has no route at all.
+    fn enqueue(&self, epoch: u64, to: NodeId, queued: Queued) -> bool {
         let mut links = lock(&self.links);
         let directory = self.dialler.directory();
         let outdated =
             (epoch != directory.epoch).then_some("the client has changed to another cluster");
         if let Some(why) = outdated.or(directory.conflict.as_deref()) {
-            let (call, reply, _) = queued;
-            let refusal = call.response(ClientAnswer::Refused(why.into()));
-            reply.send(Ok(refusal)).ok();
-            return Ok(());
+            let (call, reply) = queued;
+            reply.send(Ok(call.response(ClientAnswer::Refused(why.into()))));
+            return true;
         }
         links.retain_mut(|link| link.is_current(&directory));
         let to = listed_replica(&directory, to, &queued.0).unwrap_or(to);
         // Each link has just been checked against the present routes, if it has met its node.
         let is_checked = |link: &&Link| link.checked.is_some() && link.met.get() == Some(&to);
         if let Some(link) = links.iter().find(is_checked) {
-            return link.send(queued);
+            link.send(queued);
+            return true;
         }
 
-        let address = directory.routes.get(&to).ok_or(AskError::Undelivered)?;
+        let Some(address) = directory.routes.get(&to) else {
+            queued.1.send(Err(AskError::Undelivered));
+            return !directory.routes.is_empty();
+        };
         let known = links.iter().position(|link| link.address == *address);
         let at = known.unwrap_or_else(|| {
             links.push(self.open(address, epoch));
             links.len() - 1
         });
-        links[at].send(queued)
+        links[at].send(queued);
+        true
     }
 
     fn open(&self, address: &str, epoch: u64) -> Link {
@@ -144,9 +159,7 @@ impl Remote {
 /// Returns the receiver of a stale read, if that is not `to`. A user who lists nodes by number may
 /// want the state of exactly these, so learned nodes get such a read only if none of them answers.
 fn listed_replica(directory: &Directory, to: NodeId, call: &Call) -> Option<NodeId> {
-    let Call::Session(request) = call else {
-        return None;
-    };
+    let request = call.requests().first()?;
     let is_stale =
         matches!(request.call, ClientCall::Read { level, .. } if level == ReadLevel::Stale);
     let listed = || {
@@ -179,8 +192,8 @@ async fn run(
         dialler.lost(&address, &error);
     }
     queue.close();
-    while let Some((_, reply, _)) = queue.next().await {
-        reply.send(Err(AskError::Undelivered)).ok();
+    while let Some((_, reply)) = queue.next().await {
+        reply.send(Err(AskError::Undelivered));
     }
 }
 
@@ -192,8 +205,7 @@ async fn exchange(
 ) -> io::Result<()> {
     let framed = &mut connection.framed;
     // Sessions share the connection, so each call gets a number of the connection.
-    let mut sent: QueueMap<RequestId, (RequestId, Reply, Option<Arc<KeepAlive>>)> =
-        QueueMap::default();
+    let mut sent: QueueMap<RequestId, Reply> = QueueMap::default();
     let mut last = RequestId(0);
     // The last call, until its response. A watch does not count, because it waits for a change.
     let mut awaited = None;
@@ -203,25 +215,18 @@ async fn exchange(
     poll_fn(|cx| {
         let mut leader = None;
         while let Poll::Ready(response) = framed.poll_next(cx)? {
-            let Response::Call(response) = response else {
-                return Poll::Ready(Err(io::Error::other(format!("it answers {response:?}"))));
-            };
-            leader = response.leader;
-            awaited.take_if(|id| *id == response.id);
-            if let Some((id, reply, alive)) = sent.remove(&response.id) {
-                // End the attempt first, or it could hold back the retry.
-                drop(alive);
-                // The caller may have given up this attempt.
-                reply.send(Ok(ClientResponse { id, ..response })).ok();
-            } else if let Some(running) = sent.remove(&KeepAlive::id(response.id)) {
-                if let (_, reply, Some(alive)) = &running
-                    && !reply.is_canceled()
-                {
-                    alive.renew(dialler.runtime.now());
-                    dialler.keep_alive.renew(dialler.runtime.now());
+            // A request that goes on alone still waits for the leader.
+            match &response {
+                Response::Many(id, all) if awaited == Some(*id) => {
+                    awaited = all
+                        .iter()
+                        .rposition(Option::is_none)
+                        .map(|at| Many::id_of(*id, at));
                 }
-                sent.insert(KeepAlive::id(response.id), running);
+                Response::Call(it) if awaited == Some(it.id) => awaited = None,
+                _ => {}
             }
+            leader = deliver(response, &mut sent, dialler)?;
         }
         if let Some(leader) = leader {
             leads = leader == connection.node;
@@ -230,29 +235,38 @@ async fn exchange(
         while framed.has_room()
             && let Poll::Ready(next) = queue.poll_next_unpin(cx)
         {
-            let Some((mut call, reply, alive)) = next else {
-                if sent
-                    .values_mut()
-                    .all(|(_, reply, _)| reply.poll_canceled(cx).is_ready())
-                {
+            let Some((mut call, reply)) = next else {
+                if sent.values_mut().all(|reply| reply.poll_canceled(cx)) {
                     return Poll::Ready(Ok(()));
                 }
                 break;
             };
-            if let Some(why) = call
-                .command()
-                .and_then(|it| excess(it, framed.max_payload()))
-            {
-                reply
-                    .send(Ok(call.response(ClientAnswer::Refused(why))))
-                    .ok();
+            if let Some(why) = obstacle(&call, framed.max_command(), connection.joins) {
+                reply.send(Ok(call.response(ClientAnswer::Refused(why))));
             } else if !reply.is_canceled() {
-                last.0 += 1;
-                if matches!(call, Call::Session(_)) {
-                    awaited = Some(last);
+                let id = RequestId(last.0 + 1);
+                *call.id_mut() = id;
+                last.0 += 1 + call.requests().len() as u64;
+                if !matches!(call, Call::Recent(_)) {
+                    awaited = Some(id);
                 }
-                sent.insert(last, (std::mem::replace(call.id_mut(), last), reply, alive));
-                framed.push(&Request::Call(call));
+                match call {
+                    // An earlier release gets each request alone.
+                    Call::Many(Many { requests, .. }) if !connection.joins => {
+                        reply.send_parts(id, vec![None; requests.len()], &mut sent);
+                        for (position, request) in requests.into_iter().enumerate() {
+                            let id = *awaited.insert(Many::id_of(id, position));
+                            framed.push(&Request::Call(Call::Session(ClientRequest {
+                                id,
+                                ..request
+                            })));
+                        }
+                    }
+                    call => {
+                        sent.insert(id, reply);
+                        framed.push(&Request::Call(call));
+                    }
+                }
             }
         }
         let was_full = !framed.has_room();
@@ -268,4 +282,48 @@ async fn exchange(
         Poll::Pending
     })
     .await
+}
+
+/// Returns why a server must not get a call.
+fn obstacle(call: &Call, max_command: usize, joins: bool) -> Option<String> {
+    if matches!(call, Call::Many(many) if many.is_ordered && !joins) {
+        return Some("this server cannot keep the order of commands".into());
+    }
+    long_command(call.command()?, max_command)
+}
+
+/// Passes a response or a keep-alive to its caller, and returns the leader that it names.
+fn deliver(
+    response: Response,
+    sent: &mut QueueMap<RequestId, Reply>,
+    dialler: &Dialler,
+) -> io::Result<Option<NodeId>> {
+    match response {
+        Response::Many(id, responses) => {
+            let leader = responses.iter().flatten().last().and_then(|it| it.leader);
+            let fits = sent
+                .remove(&id)
+                .is_some_and(|it| it.send_parts(id, responses, sent));
+            let misfit = || io::Error::other("its responses do not fit the requests");
+            fits.then_some(leader).ok_or_else(misfit)
+        }
+        Response::Call(response) => {
+            let (id, leader) = (response.id, response.leader);
+            if let Some(reply) = sent.remove(&id) {
+                reply.send(Ok(response));
+            } else if let Some(running) = sent.remove(&KeepAlive::id(id)) {
+                if let Reply::One {
+                    alive: Some(alive), ..
+                } = &running
+                    && !running.is_canceled()
+                {
+                    alive.renew(dialler.runtime.now());
+                    dialler.keep_alive.renew(dialler.runtime.now());
+                }
+                sent.insert(KeepAlive::id(id), running);
+            }
+            Ok(leader)
+        }
+        other => Err(io::Error::other(format!("it answers {other:?}"))),
+    }
 }

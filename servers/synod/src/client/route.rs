@@ -5,17 +5,18 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 
 use futures::future::{BoxFuture, FutureExt as _, ready};
-use synod_core::client::{ClientAnswer, ClientRequest, ClientResponse, RequestId};
+use synod_core::client::{ClientAnswer, ClientCall, ClientRequest, ClientResponse, RequestId};
 use synod_core::{Clock as _, NodeId};
-use synod_node::client::{AskError, ClientTransport};
+use synod_node::client::{AskError, ClientTransport, Joined};
 use synod_node::stream::ANY_NODE;
 
 use super::directory::Replacement;
 use super::remote::Remote;
-use crate::endpoint::Endpoint;
+use super::reply::Part;
+use crate::endpoint::{self, Endpoint};
 use crate::error::RequestError;
 use crate::runtime::{Runtime, lock};
-use crate::wire::{Call, KeepAlive, STILL_RUNNING};
+use crate::wire::{Call, KeepAlive, Many, STILL_RUNNING};
 
 /// Ended reads leave the list of a session each time it has grown to a multiple of this length.
 const SWEEP_AT: usize = 512;
@@ -55,6 +56,65 @@ impl Route {
             }),
             Self::Remote(remote) => remote.call(epoch, to, call, alive).boxed(),
         }
+    }
+
+    /// Returns the future of requests that travel together.
+    fn call_many(
+        &self,
+        epoch: u64,
+        to: NodeId,
+        many: Many,
+    ) -> BoxFuture<'_, Result<Vec<Part<'_>>, AskError>> {
+        match self {
+            Self::Local(endpoint, term) if endpoint.outcome.get().is_none() => {
+                let local = |part| match part {
+                    endpoint::Part::Answered(response) => (Joined::Answered(response), None),
+                    endpoint::Part::Open(_, rest) => {
+                        let alive = Arc::<KeepAlive>::default();
+                        let held = Arc::clone(&alive);
+                        let rest = rest.inspect(|_| drop(held)).map(Ok);
+                        (Joined::Open(rest.boxed()), Some(alive))
+                    }
+                };
+                let parts = endpoint.call_many(many, *term);
+                parts
+                    .map(move |it| Ok(it.into_iter().map(local).collect()))
+                    .boxed()
+            }
+            Self::Remote(remote) if to != ANY_NODE => remote
+                .call_many(epoch, to, many)
+                .map(|parts| Ok(parts?))
+                .boxed(),
+            // There is no server to take them, which each learns alone.
+            Self::Local(..) | Self::Remote(_) if many.is_ordered => {
+                ready(Err(AskError::Undelivered)).boxed()
+            }
+            Self::Local(..) | Self::Remote(_) => {
+                let alone = |request| (Joined::Open(self.ask(epoch, to, request)), None);
+                ready(Ok(many.requests.into_iter().map(alone).collect())).boxed()
+            }
+        }
+    }
+
+    pub(super) fn ask(&self, epoch: u64, to: NodeId, request: ClientRequest) -> Asking<'_> {
+        self.call(epoch, to, Call::Session(request), None)
+    }
+
+    /// Returns the responses to all of several commands.
+    pub(super) async fn ask_all(
+        &self,
+        epoch: u64,
+        to: NodeId,
+        many: Many,
+    ) -> Result<Vec<ClientResponse>, AskError> {
+        let mut responses = Vec::with_capacity(many.requests.len());
+        for (part, _) in self.call_many(epoch, to, many).await? {
+            responses.push(match part {
+                Joined::Answered(response) => response,
+                Joined::Open(rest) => rest.await?,
+            });
+        }
+        Ok(responses)
     }
 
     /// Returns whether a read without a response is worth waiting for. Otherwise it may be lost.
@@ -179,6 +239,35 @@ impl ClientTransport for SessionRoute {
         let alive = ended.map_or_else(Arc::default, |(_, alive)| alive);
         reads.push_back((id, Arc::clone(&alive)));
         self.route.call(self.epoch, to, call, Some(alive))
+    }
+
+    fn ask_many(
+        &self,
+        to: NodeId,
+        requests: &[ClientRequest],
+    ) -> Option<BoxFuture<'_, Result<Vec<Joined<'_>>, AskError>>> {
+        let reads = matches!(requests[0].call, ClientCall::Read { .. });
+        let ids = Vec::from_iter(requests.iter().filter(|_| reads).map(|it| it.id));
+        let many = Many {
+            id: RequestId(0),
+            is_ordered: false,
+            requests: requests.into(),
+        };
+        let parts = self.route.call_many(self.epoch, to, many);
+        Some(Box::pin(async move {
+            let parts = parts.await?;
+            let open = ids
+                .into_iter()
+                .zip(&parts)
+                .filter_map(|(id, part)| Some((id, part.1.clone()?)));
+            let mut reads = lock(&self.reads);
+            // Only requests that go alone would remove the ended ones.
+            if reads.len() >= SWEEP_AT {
+                reads.retain(|(_, alive)| Arc::strong_count(alive) > 1);
+            }
+            reads.extend(open);
+            Ok(parts.into_iter().map(|(part, _)| part).collect())
+        }))
     }
 
     fn changed_nodes(&self) -> Option<Vec<NodeId>> {

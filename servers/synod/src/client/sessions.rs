@@ -12,7 +12,7 @@ use super::route::{Route, SessionRoute};
 use crate::runtime::fresh_seed;
 
 /// The most sessions of a client.
-const SESSIONS: usize = 16;
+pub(super) const SESSIONS: usize = 16;
 
 /// The sessions in one cluster, each started when those before it are full. The ids of sessions and
 /// the indexes of entries mean nothing in another cluster.

@@ -11,7 +11,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use synod_core::{ReadLevel, SessionToken};
 
-use super::RawClient;
+use super::{RawClient, ordered};
 use crate::api::Api;
 use crate::encoding;
 use crate::error::RequestError;
@@ -19,7 +19,8 @@ use crate::failure::as_text;
 
 /// A client of a replicated service. It finds the leader and retries until its time-out, 10 s by default.
 ///
-/// Clones are cheap and share connections and sessions. Requests that are under way together have no defined order.
+/// Clones are cheap and share connections and sessions. Requests that are under way together travel together, and have no
+/// defined order; [`submit_all`](Self::submit_all) keeps one.
 /// Dropping the future of a command does not cancel the command.
 ///
 /// # Slow queries
@@ -77,6 +78,46 @@ impl<S: Api> Client<S> {
     pub async fn submit(&self, command: S::Command) -> Result<S::Response, RequestError> {
         let command = encode(&command)?;
         decode_response(&self.raw.submit(command).await?)
+    }
+
+    /// Submits commands in their order, and yields the result of each. They are applied in that order
+    /// and exactly once, also if leaders fail. Commands of other calls may come between them.
+    ///
+    /// Nothing happens unless you poll the stream. It takes up to 1,024 commands or 4 MiB ahead of
+    /// their results, so the input may have any length. The time-out counts for each next result.
+    ///
+    /// # After a failure
+    ///
+    /// The stream takes no further command, and yields an error for each one that it has taken. No
+    /// command is applied unless all before it are, so the results have this order:
+    ///
+    /// | results | their commands |
+    /// |---|---|
+    /// | `Ok`, or [`RequestError::ResultLost`], which does not end the stream | were applied |
+    /// | [`RequestError::Unknown`] | may have been applied, from the first up to any of them |
+    /// | any other error | were not applied, and never will be |
+    ///
+    /// Without an `Unknown`, go on with the first command that has failed. An error of your own in a
+    /// response is no failure here.
+    ///
+    /// # Earlier releases
+    ///
+    /// The first call brings the cluster to [format 2](crate::manual::releases#back-to-014), once all
+    /// members support it. Until then, the commands go one at a time.
+    pub fn submit_all<I: IntoIterator<Item = S::Command>>(
+        &self,
+        commands: I,
+    ) -> impl Stream<Item = Result<S::Response, RequestError>> + Unpin + use<S, I> {
+        self.submit_stream(stream::iter(commands))
+    }
+
+    /// Does what [`submit_all`](Self::submit_all) does, for commands that arrive over time.
+    pub fn submit_stream<C: Stream<Item = S::Command>>(
+        &self,
+        commands: C,
+    ) -> impl Stream<Item = Result<S::Response, RequestError>> + Unpin + use<S, C> {
+        let results = ordered::submit(self.raw.clone(), commands.map(|it| encode(&it)));
+        results.map(|result| decode_response(&result?))
     }
 
     /// Answers a query from a state with all commands that were acknowledged before this call, to any client.

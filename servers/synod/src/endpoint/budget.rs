@@ -111,16 +111,17 @@ impl<'a> Account<'a> {
             frame = Bytes::copy_from_slice(&frame);
         }
         let request = Framed::decode(frame)?;
-        let held = match request {
+        let held = match &request {
             Request::Call(Call::Recent(_)) if !self.counts_watches => 0,
             Request::Call(Call::Session(_)) => len + FUTURE,
+            Request::Call(Call::Many(many)) => len + many.requests.len() * FUTURE,
             _ => len + 2 * FUTURE,
         };
         let ticket = Ticket {
             small: if share.is_some() { 0 } else { len },
             held,
             is_recent: matches!(request, Request::Call(Call::Recent(_))),
-            _share: share,
+            share,
         };
         self.small += ticket.small;
         self.under_way += ticket.held;
@@ -185,10 +186,28 @@ pub(super) struct Ticket {
     /// The bytes of the request and of its futures.
     held: usize,
     is_recent: bool,
-    _share: Option<Share>,
+    share: Option<Share>,
 }
 
 impl Ticket {
+    /// Moves one of so many equal `parts` to a new ticket.
+    pub(super) fn split_off(&mut self, parts: usize) -> Self {
+        let take = |bytes: &mut usize| {
+            let part = *bytes / parts;
+            *bytes -= part;
+            part
+        };
+        Self {
+            small: take(&mut self.small),
+            held: take(&mut self.held),
+            is_recent: self.is_recent,
+            share: self.share.as_mut().map(|share| Share {
+                budget: share.budget.clone(),
+                bytes: take(&mut share.bytes),
+            }),
+        }
+    }
+
     /// Drops a long answer to a query if `must_shed` says so; the client asks again after a pause. The
     /// result of a command is kept, because a retry might not find it.
     pub(super) fn shed(

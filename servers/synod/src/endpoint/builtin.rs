@@ -111,8 +111,30 @@ async fn raise_format(gate: &Gate, service: BuiltIn) -> Option<()> {
             return (has_started || without_service(contacts, service).is_none()).then_some(());
         }
     }
+    begin_format(gate).await
+}
+
+async fn begin_format(gate: &Gate) -> Option<()> {
     let unix_ms = starting_time(agreed_time(gate).await?, fresh_seed());
     propose(gate, ServiceControl::Begin { unix_ms }).await
+}
+
+/// Makes sure that all members keep the order of commands, or returns the answer to such a command.
+/// After a refusal, the client sends one command at a time.
+pub(super) async fn allow_order(gate: &Gate, may_order: bool) -> Result<(), ClientAnswer> {
+    let refusal = || ClientAnswer::Refused("these commands cannot keep their order".into());
+    if gate.engine.is_isolated()
+        || gate.engine.is_replaying() && loaded_status(gate).await.is_none()
+    {
+        return Err(ClientAnswer::NotLeader);
+    }
+    if may_order && gate.engine.has_format_2() {
+        return Ok(());
+    }
+    if !may_order || without_service(&lock(&gate.lifecycle).contacts, FORMAT_2).is_some() {
+        return Err(refusal());
+    }
+    begin_format(gate).await.ok_or(ClientAnswer::NotLeader)
 }
 
 /// Returns the time of a majority of the clocks. That of the cluster may still be the time of a

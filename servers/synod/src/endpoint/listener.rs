@@ -124,7 +124,7 @@ async fn serve(stream: BoxStream, port: &Port, activity: &Activity) -> io::Resul
                 || is_saturated && redirects_for_queries(endpoint, call)
         };
         let mut room = if framed.has_room() {
-            BATCH.min(UNDER_WAY - calls.len())
+            BATCH.min(UNDER_WAY.saturating_sub(calls.len()))
         } else {
             0
         };

@@ -11,6 +11,7 @@ use futures::{FutureExt as _, StreamExt as _};
 use synod_core::client::ClientAnswer;
 
 use super::Endpoint;
+use super::answered::{Answered, Work};
 use super::budget::Ticket;
 use crate::runtime::lock;
 use crate::wire::{Call, KeepAlive, Request, Response, SLOW_QUERY};
@@ -23,7 +24,7 @@ const LONGEST_WAIT: Duration = Duration::from_secs(2);
 pub(super) struct OpenCalls<'a, F> {
     endpoint: &'a Endpoint,
     /// [`Endpoint::answer`], whose future has no name.
-    answer: fn(&'a Endpoint, Request) -> F,
+    answer: fn(&'a Endpoint, Work<'a>) -> F,
     under_way: FuturesUnordered<UnderWay<F>>,
     /// The number of those that are watched.
     watched: usize,
@@ -50,14 +51,14 @@ struct OpenCall {
     waker: Option<Waker>,
 }
 
-impl<F: Future<Output = Response>> Future for UnderWay<F> {
-    /// The last value tells whether the request was watched.
-    type Output = (Response, Ticket, bool);
+impl<'a, F: Future<Output = Answered<'a>>> Future for UnderWay<F> {
+    /// The last value is the arrival of the request, if it was watched.
+    type Output = (Answered<'a>, Ticket, Option<Instant>);
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let this = self.project();
         let response = match &mut *this.watched {
-            Some(open) if open.must_leave => open.redirect(),
+            Some(open) if open.must_leave => open.redirect().into(),
             watched => {
                 let response = this.response.poll(cx);
                 if let (Poll::Pending, Some(open)) = (&response, watched) {
@@ -68,12 +69,12 @@ impl<F: Future<Output = Response>> Future for UnderWay<F> {
             }
         };
         let ticket = this.ticket.take().expect("a request has one response");
-        Poll::Ready((response, ticket, this.watched.is_some()))
+        Poll::Ready((response, ticket, this.watched.as_ref().map(|it| it.arrived)))
     }
 }
 
-impl<'a, F: Future<Output = Response>> OpenCalls<'a, F> {
-    pub(super) fn new(endpoint: &'a Endpoint, answer: fn(&'a Endpoint, Request) -> F) -> Self {
+impl<'a, F: Future<Output = Answered<'a>>> OpenCalls<'a, F> {
+    pub(super) fn new(endpoint: &'a Endpoint, answer: fn(&'a Endpoint, Work<'a>) -> F) -> Self {
         Self {
             endpoint,
             answer,
@@ -94,22 +95,29 @@ impl<'a, F: Future<Output = Response>> OpenCalls<'a, F> {
 
     /// Adds a request that has arrived `now`.
     pub(super) fn push(&mut self, request: Request, ticket: Ticket, now: Instant) {
-        let has_long_freezes = self.endpoint.gate.engine.has_long_freezes();
         let watched = match &request {
-            Request::Call(call) if has_long_freezes || call.query().is_some() => Some(OpenCall {
-                call: call.clone(),
-                arrived: now,
+            Request::Call(call) if self.watches(call) => Some(call.clone()),
+            _ => None,
+        };
+        self.begin(Work::Request(request), watched, ticket, now);
+    }
+
+    fn watches(&self, call: &Call) -> bool {
+        call.query().is_some() || self.endpoint.gate.engine.has_long_freezes()
+    }
+
+    fn begin(&mut self, work: Work<'a>, watched: Option<Call>, ticket: Ticket, arrived: Instant) {
+        self.watched += usize::from(watched.is_some());
+        self.under_way.push(UnderWay {
+            response: (self.answer)(self.endpoint, work),
+            ticket: Some(ticket),
+            watched: watched.map(|call| OpenCall {
+                call,
+                arrived,
                 has_begun: false,
                 must_leave: false,
                 waker: None,
             }),
-            _ => None,
-        };
-        self.watched += usize::from(watched.is_some());
-        self.under_way.push(UnderWay {
-            response: (self.answer)(self.endpoint, request),
-            ticket: Some(ticket),
-            watched,
         });
     }
 
@@ -118,8 +126,13 @@ impl<'a, F: Future<Output = Response>> OpenCalls<'a, F> {
         let Poll::Ready(next) = self.under_way.poll_next_unpin(cx) else {
             return None;
         };
-        let (response, ticket, was_watched) = next?;
-        self.watched -= usize::from(was_watched);
+        let (Answered { response, open }, mut ticket, watched_since) = next?;
+        self.watched -= usize::from(watched_since.is_some());
+        for (parts, (call, work)) in (1..=open.len()).rev().zip(open) {
+            let watched = call.filter(|it| self.watches(it));
+            let arrived = watched_since.unwrap_or_else(Instant::now);
+            self.begin(work, watched, ticket.split_off(parts), arrived);
+        }
         Some((response, ticket))
     }
 

@@ -133,6 +133,7 @@ impl Operations {
                 let contacts = &mut lock(&self.lifecycle).contacts;
                 contacts.observe(&report.status, report.cluster);
                 contacts.observe_links(report.links);
+                let is_restored = contacts.own().is_restored(&report.status);
                 Ok(Response::Roster(Box::new(Roster {
                     node: node.node(),
                     cluster_id: self.cluster.id.0,
@@ -140,7 +141,8 @@ impl Operations {
                     cluster_key: report.cluster.map(|key| key.to_string()),
                     entries: contacts.roster(),
                     longest_command: Some(self.longest_command as u64),
-                    is_restored: contacts.own().is_restored(&report.status),
+                    is_restored,
+                    joins: is_restored.map(|_| true),
                 })))
             }
             Operation::Ready => {

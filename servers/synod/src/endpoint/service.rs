@@ -5,22 +5,21 @@ use std::sync::OnceLock;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures::{FutureExt as _, StreamExt as _};
 use synod_core::NodeId;
 use synod_core::client::{ClientAnswer, ClientCall, ClientResponse};
-use synod_core::session::SessionResponse;
-use synod_core::{Clock as _, Encode as _, LogIndex, ReadLevel, Status};
+use synod_core::{Clock as _, LogIndex, ReadLevel, Status};
 use synod_node::{Handle, NodeError, ReadResponse};
 use synod_time::timeout;
 
+use super::answered::{Answered, Work};
 use super::builtin::open;
 use super::{Gate, Operations};
 use crate::builtin::Addressed;
 use crate::engine::SESSION;
 use crate::runtime::{Runtime, lock};
 use crate::wire::{
-    Call, LONG_POLL, MAX_PAYLOAD, RecentQuery, Request, Response, STILL_RUNNING, digest,
+    Call, LONG_POLL, RecentQuery, Request, Response, STILL_RUNNING, digest, long_command,
 };
 
 /// The shortest time between two evaluations of a watched query whose answer stays the same.
@@ -46,12 +45,21 @@ pub(crate) struct Endpoint {
 
 impl Endpoint {
     /// Answers a request from the network. An `async fn` would keep several copies of it.
-    pub(super) fn answer(&self, request: Request) -> impl Future<Output = Response> {
+    pub(super) fn answer<'a>(&'a self, work: Work<'a>) -> impl Future<Output = Answered<'a>> {
+        let request = match work {
+            Work::Request(request) => request,
+            Work::Rest(rest) => return rest.map(Answered::call).boxed().right_future(),
+        };
         let rare = match request {
-            Request::Call(call) => {
-                let respond = |response| Response::Call(fit_frame(response));
-                return self.call(call, None).map(respond).left_future();
+            Request::Call(Call::Many(many)) => {
+                let id = many.id;
+                let parts = self.call_many(many, None);
+                return parts
+                    .map(move |it| Answered::many(id, it))
+                    .boxed()
+                    .right_future();
             }
+            Request::Call(call) => return self.call(call, None).map(Answered::call).left_future(),
             Request::Admin(operation) => self.operations.answer(operation).boxed(),
             Request::Hello(cluster, node)
                 if (cluster, node) == (self.operations.cluster.id, self.node.node()) =>
@@ -67,7 +75,7 @@ impl Endpoint {
                 ready(Response::Refused(None, why)).boxed()
             }
         };
-        rare.right_future()
+        rare.map(Answered::from).boxed().right_future()
     }
 
     /// Answers a call. With a term, this node must lead in it to accept a command.
@@ -117,6 +125,11 @@ impl Endpoint {
         // Rare steps are boxed, so that the future of every command stays small.
         let (id, attempt, answer) = match call {
             Call::Recent(query) => (query.id, 1, Box::pin(self.read_recent(query)).await),
+            Call::Many(many) => (
+                many.id,
+                1,
+                ClientAnswer::Refused("it is not one call".into()),
+            ),
             Call::Session(request) => {
                 // A first attempt is spared the check. If it is refused, the next follows at once.
                 if request.attempt > 1 && needs_leader(&request.call) {
@@ -125,22 +138,16 @@ impl Endpoint {
                 if let Some(answer) = self.objection(&request.call).await {
                     (request.id, request.attempt, answer)
                 } else {
-                    let engine = &self.gate.engine;
-                    let isolations = engine.isolations();
                     let is_read = matches!(request.call, ClientCall::Read { .. });
+                    let isolations = is_read.then(|| self.gate.engine.isolations());
                     let response = match term {
                         Some(term) => Box::pin(self.node.serve_as_leader(request, term)).await,
                         None => self.node.serve(request).await,
                     };
-
-                    // A view may have read a faulty state that has been repaired since.
-                    if is_read && engine.isolations() != isolations {
-                        (response.id, response.attempt, ClientAnswer::NotLeader)
-                    } else if engine.is_unchecked() || engine.is_isolated() {
-                        return Box::pin(self.withhold(response)).await;
-                    } else {
-                        return response;
+                    if self.needs_review(isolations) {
+                        return Box::pin(self.review(response, isolations)).await;
                     }
+                    return response;
                 }
             }
         };
@@ -171,9 +178,26 @@ impl Endpoint {
         }
     }
 
+    /// Returns whether a response must pass [`review`](Self::review). For a read, `isolations` is
+    /// their number at its start.
+    pub(super) fn needs_review(&self, isolations: Option<u32>) -> bool {
+        let engine = &self.gate.engine;
+        engine.is_unchecked()
+            || engine.is_isolated()
+            || isolations.is_some_and(|it| it != engine.isolations())
+    }
+
     /// Withholds the result of an isolated node. A request may have waited for the replay of the entry that isolates it.
     /// The result of a replay waits for its check.
-    async fn withhold(&self, mut response: ClientResponse) -> ClientResponse {
+    pub(super) async fn review(
+        &self,
+        mut response: ClientResponse,
+        isolations: Option<u32>,
+    ) -> ClientResponse {
+        // A view may have read a faulty state that has been repaired since.
+        if isolations.is_some_and(|it| it != self.gate.engine.isolations()) {
+            response.answer = ClientAnswer::NotLeader;
+        }
         let has_result = matches!(
             response.answer,
             ClientAnswer::Applied { .. } | ClientAnswer::Read { .. }
@@ -190,13 +214,18 @@ impl Endpoint {
 
     /// Returns the answer to a call that must not reach the node. After `NotLeader`, the client asks another node, or this
     /// one again.
-    async fn objection(&self, call: &ClientCall) -> Option<ClientAnswer> {
+    pub(super) async fn objection(&self, call: &ClientCall) -> Option<ClientAnswer> {
         let readiness = &self.operations.readiness;
         match call {
             _ if self.gate.engine.is_isolated() => Some(ClientAnswer::NotLeader),
             ClientCall::Command {
                 client: SESSION, ..
             } => Some(ClientAnswer::Refused("the session 0 is reserved".into())),
+            ClientCall::Command { command, .. }
+                if command.len() > self.operations.longest_command =>
+            {
+                long_command(command, self.operations.longest_command).map(ClientAnswer::Refused)
+            }
             ClientCall::Command { command, .. } => match self.gate.rules.addressed(command) {
                 None => self.gate.check(command, readiness).await,
                 Some(addressed) => Box::pin(self.check_addressed(addressed)).await,
@@ -342,25 +371,6 @@ const fn needs_leader(call: &ClientCall) -> bool {
             ..
         }
     )
-}
-
-/// Replaces a result that is too long for a frame. It would end the connection at each retry.
-fn fit_frame(mut to_send: ClientResponse) -> ClientResponse {
-    let is_too_long = |result: &Bytes| result.len() > MAX_PAYLOAD;
-    if let ClientAnswer::Applied { response, .. } = &mut to_send.answer
-        && is_too_long(response)
-    {
-        *response = SessionResponse::Stale.to_bytes();
-    } else if let ClientAnswer::Read { response, .. } = &to_send.answer
-        && is_too_long(response)
-    {
-        let why = format!(
-            "the answer has {} bytes, the limit is {MAX_PAYLOAD}",
-            response.len()
-        );
-        to_send.answer = ClientAnswer::Refused(why);
-    }
-    to_send
 }
 
 #[cfg(test)]

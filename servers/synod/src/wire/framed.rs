@@ -43,6 +43,8 @@ thread_local! {
 pub(crate) struct Framed {
     stream: BoxStream,
     max_payload: usize,
+    /// The longest command of the server, if it has told.
+    longest_command: Option<usize>,
     /// The rest of the last read, in a buffer of less than twice [`SMALL`] bytes.
     input: Bytes,
     /// The size of that buffer.
@@ -63,6 +65,7 @@ impl Framed {
         Self {
             stream,
             max_payload: MAX_PAYLOAD,
+            longest_command: None,
             input: Bytes::new(),
             input_size: 0,
             long: None,
@@ -77,10 +80,14 @@ impl Framed {
     /// Raises the limit of the payload to the longest command of the server.
     pub(crate) fn allow(&mut self, longest_command: usize) {
         self.max_payload = longest_command.clamp(MAX_PAYLOAD, 1 << 30);
+        self.longest_command = Some(longest_command);
     }
 
-    pub(crate) const fn max_payload(&self) -> usize {
-        self.max_payload
+    /// Returns the longest command that is worth sending.
+    pub(crate) fn max_command(&self) -> usize {
+        self.longest_command
+            .unwrap_or(usize::MAX)
+            .min(self.max_payload)
     }
 
     /// Ends the writing. The other end reads all messages, unless the stream is dropped earlier.

@@ -23,6 +23,7 @@ fn greet(directory: &mut Directory, steps: &str) -> String {
             },
             roster: Some((1..=3).map(entry).collect()),
             is_restored: Some(key == "r"),
+            joins: true,
         };
         let refused = io::ErrorKind::ConnectionRefused.into();
         let outcome = Some(&answer).filter(|_| key != "-").ok_or(&refused);

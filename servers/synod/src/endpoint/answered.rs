@@ -1,0 +1,97 @@
+//! Responses as they fit into frames.
+
+use std::future::ready;
+
+use bytes::Bytes;
+use futures::FutureExt as _;
+use futures::future::BoxFuture;
+use synod_core::Encode as _;
+use synod_core::client::{ClientAnswer, ClientResponse, RequestId};
+use synod_core::session::SessionResponse;
+
+use crate::wire::{Call, MAX_PAYLOAD, Many, Request, Response, SMALL};
+
+/// The outcome of one of several requests.
+pub(crate) enum Part<'a> {
+    Answered(ClientResponse),
+    /// It goes on alone. The call is there unless its answer is already decided.
+    Open(Option<Call>, BoxFuture<'a, ClientResponse>),
+}
+
+/// The work for one response.
+pub(super) enum Work<'a> {
+    Request(Request),
+    /// A request that has arrived with others, and goes on alone.
+    Rest(BoxFuture<'a, ClientResponse>),
+}
+
+/// A response, and the requests that it leaves open, each with its call if that is to be watched.
+pub(super) struct Answered<'a> {
+    pub(super) response: Response,
+    pub(super) open: Vec<(Option<Call>, Work<'a>)>,
+}
+
+impl<'a> Answered<'a> {
+    pub(super) fn call(response: ClientResponse) -> Self {
+        Response::Call(fit_frame(response)).into()
+    }
+
+    /// Returns the response to the [`Many`] with this number. Long results follow on their own, so
+    /// that the limits on frames and on memory apply to each.
+    pub(super) fn many(id: RequestId, parts: Vec<Part<'a>>) -> Self {
+        let (mut open, mut room) = (Vec::new(), 4 * SMALL);
+        let split = |(position, part)| {
+            let (mut call, rest) = match part {
+                Part::Answered(response) if result_bytes(&response) <= room.min(SMALL) => {
+                    room -= result_bytes(&response);
+                    return Some(response);
+                }
+                Part::Answered(response) => (None, ready(response).boxed()),
+                Part::Open(call, rest) => (call, rest),
+            };
+            let id = Many::id_of(id, position);
+            call.iter_mut().for_each(|it| *it.id_mut() = id);
+            let rest = rest.map(move |response| ClientResponse { id, ..response });
+            open.push((call, Work::Rest(rest.boxed())));
+            None
+        };
+        let response = Response::Many(id, parts.into_iter().enumerate().map(split).collect());
+        Self { response, open }
+    }
+}
+
+impl From<Response> for Answered<'_> {
+    fn from(response: Response) -> Self {
+        let open = Vec::new();
+        Self { response, open }
+    }
+}
+
+const fn result_bytes(response: &ClientResponse) -> usize {
+    match &response.answer {
+        ClientAnswer::Applied { response, .. } | ClientAnswer::Read { response, .. } => {
+            response.len()
+        }
+        ClientAnswer::Refused(why) => why.len(),
+        ClientAnswer::NotLeader | ClientAnswer::Busy | ClientAnswer::Unknown => 0,
+    }
+}
+
+/// Replaces a result that is too long for a frame. It would end the connection at each retry.
+fn fit_frame(mut to_send: ClientResponse) -> ClientResponse {
+    let is_too_long = |result: &Bytes| result.len() > MAX_PAYLOAD;
+    if let ClientAnswer::Applied { response, .. } = &mut to_send.answer
+        && is_too_long(response)
+    {
+        *response = SessionResponse::Stale.to_bytes();
+    } else if let ClientAnswer::Read { response, .. } = &to_send.answer
+        && is_too_long(response)
+    {
+        let why = format!(
+            "the answer has {} bytes, the limit is {MAX_PAYLOAD}",
+            response.len()
+        );
+        to_send.answer = ClientAnswer::Refused(why);
+    }
+    to_send
+}
