@@ -46,7 +46,8 @@
 //! # Ok(server.shutdown().await?) }
 //! ```
 
-// `store` is the only module that knows the engine, apart from the types of its rows.
+// Only `generation` and `store` know the engine, apart from the type of its bytes.
+mod generation;
 mod key;
 mod merge;
 mod snapshot;
@@ -84,7 +85,7 @@ pub trait OnTables: Sized + 'static {
     const VERSION: u32 = 0;
 
     /// Applies a committed command, by the rules of [`Replicated::apply`](crate::Replicated::apply).
-    /// Its writes stay in memory until it returns.
+    /// Its writes stay in memory until their commit.
     ///
     /// # Errors
     ///

@@ -251,6 +251,11 @@ impl Budget {
         self.retry().is_some()
     }
 
+    /// Returns whether it is too early to repeat a failed snapshot.
+    pub(super) fn awaits_retry(&self) -> bool {
+        self.retry().is_some_and(|at| self.reviewed < at)
+    }
+
     /// Returns the time at which the node repeats a failed snapshot.
     fn retry(&self) -> Option<Instant> {
         let failed = self.failed.filter(|_| self.is_automatic)?;

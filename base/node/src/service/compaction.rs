@@ -111,8 +111,8 @@ impl<L: ReplicatedLog> Service<'_, L> {
     fn reason(&mut self, log: &L, now: Instant, is_needed: bool) -> Option<Reason> {
         let sending = || is_needed || log.is_sending_snapshot();
         // A storage keeps only a snapshot that is newer than its last one.
-        let is_possible = || self.applied > log.status().snapshot && !self.budget.has_failed();
-        let can_mend = || is_possible() && !self.schedule.is_held();
+        let is_possible = || self.applied > log.status().snapshot && !self.budget.awaits_retry();
+        let can_mend = || is_possible() && !self.budget.has_failed() && !self.schedule.is_held();
         // An export ignores a hold, or two restarted nodes could wait for each other.
         if self.snapshots.is_requested() || self.markers.is_export_due() && is_possible() {
             Some(Reason::Request)

@@ -132,7 +132,10 @@ impl Engine {
         let expected = found.majority.first().copied().zip(own);
         let differs = expected.is_some_and(|it| !found.digests.contains(&it));
         let is_known = self.node.is_some_and(|it| found.minority().contains(&it));
-        if differs && !is_known && self.history.is_checked {
+        // A database that has found its own damage gives another digest, which no peer has outvoted.
+        let is_unproven =
+            found.digests.len() == 1 && self.shared.lock().comparisons.has_quick_digest;
+        if differs && !is_known && !is_unproven && self.history.is_checked {
             if version == self.app.version() {
                 // A database has committed the replay, and would continue from it at the next start.
                 self.shared.lock().records.set_contradicted(Some(index));

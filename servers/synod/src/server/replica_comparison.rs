@@ -64,14 +64,11 @@ async fn use_frozen_states(members: Members<'_>) -> Option<()> {
             let hashing = members.endpoint.runtime.unblock(move || {
                 let began = Instant::now();
                 let digest = contained(|| hash(&shared, frozen.chunks));
-                let (cost, own) = (
-                    frozen.took + began.elapsed(),
-                    &mut shared.lock().comparisons,
-                );
-                (own.cost, own.is_quick) = (
-                    cost,
-                    cost < QUICK && shared.database.is_large() && digest.is_ok(),
-                );
+                let own = &mut shared.lock().comparisons;
+                // The rare pass over all data must not delay the quick comparisons.
+                let hashing = (!own.has_quick_digest).then(|| began.elapsed());
+                own.cost = frozen.took + hashing.unwrap_or_default();
+                own.is_quick = own.cost < QUICK && shared.database.is_large() && digest.is_ok();
                 digest.map_err(|error| error.to_string())
             });
             digest = Some(hashing.await);

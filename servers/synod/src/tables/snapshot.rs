@@ -7,23 +7,28 @@ use std::io::{self, Read, Write};
 
 use fjall::Slice;
 
+use super::generation::Fault;
 use super::merge::Row;
-use super::store::{Frozen, Store};
+use super::store::{Frozen, HEAD, Store};
 use super::table::MAX_KEY_BYTES;
 use crate::durable::Result;
 
 const FORMAT: &[u8; 8] = b"tables 1";
 
-pub(super) fn write(rows: &Frozen, out: &mut dyn Write) -> Result<()> {
+pub(super) fn write(
+    rows: impl Iterator<Item = std::result::Result<Row, Fault>>,
+    digest: u64,
+    out: &mut dyn Write,
+) -> Result<()> {
     out.write_all(FORMAT)?;
-    for row in rows.range(..) {
+    for row in rows {
         for part in <[Slice; 2]>::from(row?) {
             out.write_all(&u32::try_from(part.len())?.to_le_bytes())?;
             out.write_all(&part)?;
         }
     }
     out.write_all(&[0; 4])?;
-    Ok(out.write_all(&rows.totals().digest.to_le_bytes())?)
+    Ok(out.write_all(&digest.to_le_bytes())?)
 }
 
 /// Reads a stream into the next generation of `store`.
@@ -39,15 +44,15 @@ pub(super) fn read(input: &mut dyn Read, store: &Store) -> Result<Frozen> {
         if key.is_empty() {
             return Ok(None);
         }
-        // The engine would panic.
-        if key <= last || key.len() > MAX_KEY_BYTES {
+        // The engine would panic, or take the row for a record.
+        if key <= last || *key >= *HEAD || key.len() > MAX_KEY_BYTES {
             return Err("the snapshot of the tables has an invalid key".into());
         }
         last = key.clone();
         Ok(Some((key, read_part(input)?)))
     };
     let rows = store.fill(std::iter::from_fn(|| next().transpose()))?;
-    if rows.totals().digest != u64::from_le_bytes(read_array(input)?) {
+    if rows.totals.digest != u64::from_le_bytes(read_array(input)?) {
         return Err("the rows of the snapshot do not have its digest".into());
     }
     Ok(rows)

@@ -10,7 +10,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::store::{Fault, Frozen, Store, Totals};
+use super::generation::Fault;
+use super::merge::Row;
+use super::store::Store;
 use super::table::MAX_KEY_BYTES;
 use super::{Error, OnTables, Transaction, View, snapshot};
 use crate::api::{Api, Context};
@@ -28,7 +30,7 @@ const VIEWS: usize = 4;
 pub struct Tables<S> {
     transaction: Option<Transaction>,
     store: Arc<Store>,
-    /// Not 0 once a digest has found damage. All digests then differ from those of other nodes,
+    /// Not 0 once a pass over all rows has found damage. All digests then differ from those of other nodes,
     /// until a restore replaces the rows.
     damage: Arc<AtomicU64>,
     service: PhantomData<fn() -> S>,
@@ -64,6 +66,23 @@ impl<S: OnTables> Tables<S> {
     #[must_use]
     pub fn reader(&self) -> Reader {
         Reader(Arc::downgrade(&self.store))
+    }
+
+    /// Returns the digest and all rows. Reading them takes note of damage.
+    fn read_all(
+        &self,
+    ) -> (
+        u64,
+        impl Iterator<Item = std::result::Result<Row, Fault>> + use<S>,
+    ) {
+        let (frozen, damage) = (self.store.freeze(), Arc::clone(&self.damage));
+        let note = move |row: &_| {
+            if let Err(why @ Fault::Damaged(_)) = row {
+                tracing::error!(target: "synod", "{why}");
+                damage.store(fresh_seed() | 1, Relaxed);
+            }
+        };
+        (frozen.totals.digest, frozen.into_rows().inspect(note))
     }
 
     fn transaction(&mut self) -> Result<&mut Transaction> {
@@ -176,33 +195,34 @@ impl<S: OnTables> Durable for Tables<S> {
         if self.damage.load(Relaxed) != 0 {
             return Err("the tables of this node are damaged".into());
         }
-        let rows = self.store.freeze();
-        Ok(Box::new(move |out| snapshot::write(&rows, out)))
+        let (digest, rows) = self.read_all();
+        Ok(Box::new(move |out| snapshot::write(rows, digest, out)))
     }
 
     fn restore(&mut self, input: &mut dyn Read) -> Result<()> {
-        *self.transaction()? = Transaction::new(snapshot::read(input, &self.store)?);
-        // A digest of the old rows may still be under way.
+        // An earlier restore in this transaction has the same directory.
+        self.begin()?;
+        self.transaction = Some(Transaction::new(snapshot::read(input, &self.store)?));
+        // A pass over the old rows may still be under way.
         self.damage = Arc::default();
         Ok(())
     }
 
     fn digest(&self) -> Result<Export> {
-        let (rows, damage) = (self.store.freeze(), Arc::clone(&self.damage));
+        let ((digest, mut rows), damage) = (self.read_all(), Arc::clone(&self.damage));
         Ok(Box::new(move |out| {
-            match scrub(&rows) {
-                Err(why @ Fault::Damaged(_)) => {
-                    tracing::error!(target: "synod", "{why}");
-                    damage.store(fresh_seed() | 1, Relaxed);
+            match rows.find_map(std::result::Result::err) {
+                None | Some(Fault::Damaged(_)) => {
+                    Ok(out.write_all(&(digest ^ damage.load(Relaxed)).to_le_bytes())?)
                 }
-                other => other?,
+                Some(why) => Err(why.into()),
             }
-            Ok(out.write_all(&digest(&rows, &damage))?)
         }))
     }
 
     fn quick_digest(&self) -> Result<Option<Vec<u8>>> {
-        Ok(Some(digest(&self.store.freeze(), &self.damage).into()))
+        let digest = self.store.freeze().totals.digest ^ self.damage.load(Relaxed);
+        Ok(Some(digest.to_le_bytes().into()))
     }
 }
 
@@ -221,24 +241,6 @@ fn check_timers<S>(cx: &Context<S>) -> std::result::Result<(), Error> {
         ))),
         None => Ok(()),
     }
-}
-
-fn digest(rows: &Frozen, damage: &AtomicU64) -> [u8; 8] {
-    (rows.totals().digest ^ damage.load(Relaxed)).to_le_bytes()
-}
-
-/// Reads all rows. The engine checks the sum of each block, and the totals show a lost or an
-/// outdated one.
-fn scrub(rows: &Frozen) -> std::result::Result<(), Fault> {
-    let mut totals = Totals::default();
-    for row in rows.range(..) {
-        let (key, value) = row?;
-        totals.add(&key, &value);
-    }
-    if totals != rows.totals() {
-        return Err(Fault::Damaged("the rows do not have their digest".into()));
-    }
-    Ok(())
 }
 
 impl<S> fmt::Debug for Tables<S> {

@@ -26,6 +26,7 @@ const MAX_VALUE_BYTES: usize = 64 << 20;
 
 /// A map from keys to values. Declare it as a constant; it exists once it has a row.
 ///
+/// A set in a value must be [known or declared](crate::encoding#lists-and-sets), or the nodes differ.
 /// The type of the values may change as [`encoding`](crate::encoding#changes-of-types) allows. A key
 /// has up to 32 KiB together with the name of the table, and an encoded value up to 64 MiB.
 ///
@@ -102,7 +103,8 @@ impl<K: Key, V: Serialize + DeserializeOwned> Table<K, V> {
         })
     }
 
-    /// Sets the value of a key. This also fails if either is beyond its limit.
+    /// Sets the value of a key. This also fails if either is beyond its limit, or if the value
+    /// cannot be decoded again.
     pub fn insert(&self, tx: &mut Transaction, key: &K, value: &V) -> Result<(), Error> {
         let name = self.name;
         let refuse =
@@ -120,6 +122,8 @@ impl<K: Key, V: Serialize + DeserializeOwned> Table<K, V> {
             }
         }
 
+        // Each later command that reads such a row would stop all nodes.
+        decode::<V>(&encoded).map_err(|why| refuse(&why))?;
         let hash = xxh3_64_with_seed(&key, digest(value).map_err(|why| refuse(&why))?);
         let stored = [&hash.to_le_bytes()[..], &encoded].concat();
         tx.write(key, Some(stored.into()));

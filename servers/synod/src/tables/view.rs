@@ -13,7 +13,8 @@ use super::store::{Frozen, Writes};
 
 /// All tables between two commands. The methods of [`Table`](super::Table) read it.
 ///
-/// A view does not change, and it keeps the rows that later commands replace. So drop it soon.
+/// A view does not change. While it exists, the node keeps all later writes in memory, so drop it
+/// within seconds.
 pub struct View {
     pub(super) stored: Frozen,
     pub(super) writes: Writes,

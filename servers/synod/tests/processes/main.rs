@@ -16,6 +16,7 @@ mod faults;
 mod freezes;
 mod full_disk;
 mod history;
+mod joined;
 mod limit_service;
 mod lock_service;
 mod messages;

@@ -37,8 +37,16 @@ enum Step {
     Later(String, Vec<Step>),
     /// Reads a row as another type, and ignores the error.
     Misread(Pair),
+    /// Inserts a value that serde cannot read.
+    Unreadable,
     Fail,
 }
+
+#[derive(Serialize, Deserialize)]
+struct Lossy(
+    #[serde(skip_serializing_if = "Option::is_none")] Option<u8>,
+    u8,
+);
 
 struct Steps;
 
@@ -91,6 +99,7 @@ impl OnTables for Steps {
                 Step::Insert(key, value) => ROWS.insert(tx, &key, &value)?,
                 Step::Remove(key) => ROWS.remove(tx, &key),
                 Step::Later(name, steps) => cx.set_timer(name, Duration::ZERO, &steps),
+                Step::Unreadable => Table::new("lossy").insert(tx, &(), &Lossy(None, 0))?,
                 Step::Fail => return Err("fails".into()),
                 step => rows.extend(read(tx, &step)?),
             }
@@ -223,6 +232,34 @@ fn tables_act_as_a_map_across_commits_restarts_and_restores() {
 }
 
 #[test]
+fn a_restore_counts_after_others_were_dropped() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut tables = open(directory.path());
+    let cx = &mut Context::new(LogIndex(1), UNIX_EPOCH);
+    let empty = exported(tables.snapshot());
+    tables.begin().unwrap();
+    tables.apply(vec![insert("a")], cx).unwrap().unwrap();
+    tables.commit(&[]).unwrap();
+    let saved = exported(tables.snapshot());
+    for (snapshot, commits, expected) in [
+        (&empty, false, vec![row("a")]),
+        (&empty, true, vec![]),
+        (&saved, false, vec![]),
+        (&saved, true, vec![row("a")]),
+    ] {
+        tables.begin().unwrap();
+        tables.restore(&mut &snapshot[..]).unwrap();
+        commits.then(|| tables.commit(&[]).unwrap());
+        for _ in 0..2 {
+            drop(tables);
+            tables = open(directory.path());
+            assert_eq!(tables.query(&ALL).unwrap(), expected);
+        }
+    }
+    assert_eq!(std::fs::read_dir(&directory).unwrap().count(), 1);
+}
+
+#[test]
 fn a_snapshot_has_these_bytes() {
     let directory = tempfile::tempdir().unwrap();
     let mut tables = open(directory.path());
@@ -247,6 +284,7 @@ async fn a_command_that_fails_or_exceeds_a_limit_has_no_effect_and_stops_no_node
     let timer = |name: &str| Step::Later(name.into(), vec![insert("timer")]);
     for (last, text) in [
         (Step::Fail, "fails"),
+        (Step::Unreadable, "cannot insert into the table \"lossy\""),
         (
             Step::Insert(long(), Bytes::new()),
             "the key has 70008 bytes, and the limit is 32768",
@@ -321,7 +359,7 @@ async fn tables_outlast_restarts_their_deletion_and_a_restore() {
 
 /// Returns the files of sorted rows.
 fn row_files(directory: &Path) -> Vec<std::path::PathBuf> {
-    let keyspaces = std::fs::read_dir(directory.join("fjall/keyspaces")).unwrap();
+    let keyspaces = std::fs::read_dir(directory.join("fjall-1/keyspaces")).unwrap();
     let files =
         keyspaces.flat_map(|it| std::fs::read_dir(it.unwrap().path().join("tables")).unwrap());
     files.map(|it| it.unwrap().path()).collect()

@@ -1,5 +1,6 @@
 //! The database as the snapshot, and other costs of a large database.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -201,6 +202,19 @@ async fn an_export_that_fails_does_not_end_the_compaction() {
     eventually(async || marked.count("snapshot") > 0).await;
     marked.servers[absent].shutdown().await.unwrap();
     marked.compact(&others).await;
+}
+
+#[tokio::test]
+async fn an_idle_node_repeats_a_failed_export() {
+    let mut marked = Marked::new(Protocol::Raft).await;
+    let absent = follower(&marked.servers);
+    marked.servers[absent].shutdown().await.unwrap();
+    marked.compact(&[(absent + 1) % 3, (absent + 2) % 3]).await;
+    for disk in &marked.disks {
+        disk.lock().export_fails_once = Arc::new(true.into());
+    }
+    marked.restart(absent).await;
+    marked.assert_agreement().await;
 }
 
 #[tokio::test]
