@@ -64,6 +64,7 @@ async fn three_nodes(site: &Site) -> Outcome {
     // Each start waits for the other nodes, so all must run at once.
     let servers = try_join_all(starts).await?;
     clients(&site.servers()).await?;
+    import(&servers[0].client()).await?;
     operate(site, &servers[0]).await?;
     let backup_file = back_up(site).await?;
     stop(servers).await?;
@@ -135,6 +136,24 @@ async fn clients(servers: &str) -> Outcome {
             break;
         }
     }
+    Ok(())
+}
+
+async fn import(client: &Client<Stock>) -> Outcome {
+    use synod::futures::StreamExt as _;
+
+    let rows = (0..5_000).map(|number| (format!("item {number}"), 1));
+    let commands = rows.map(|(item, count)| Command::Add { item, count });
+    let mut results = client.submit_all(commands).enumerate();
+    while let Some((row, result)) = results.next().await {
+        match result {
+            Ok(Ok(_)) => {}
+            Ok(Err(why)) => println!("row {row}: the state machine says: {why}"),
+            Err(error) if error.may_have_effect() => println!("row {row}: check it: {error}"),
+            Err(error) => return Err(format!("go on at row {row}: {error}").into()),
+        }
+    }
+    assert_eq!(client.query("item 4999").await?, 1);
     Ok(())
 }
 

@@ -41,6 +41,12 @@
 //! the entry that has probably caused the nesting. Leave that entry out with
 //! [`skip_entry`](crate::ServerBuilder::skip_entry).
 //!
+//! # Binary data
+//!
+//! serde treats a `Vec<u8>` as a list of numbers. Random bytes then grow by half, and take about a
+//! hundred times as long to encode. [`Bytes`](bytes::Bytes) keeps its length, and so does a
+//! `Vec<u8>` with `#[serde(with = "serde_bytes")]`.
+//!
 //! # Attributes of serde
 //!
 //! Values arrive unchanged, including `Some(None)`, `Some(())`, 128-bit integers, NaN and maps with

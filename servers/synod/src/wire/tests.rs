@@ -77,7 +77,20 @@ fn requests_keep_their_bytes() {
         call,
     };
     let golden = format!("00 {}", hex(&request));
-    pin(Request::Call(Call::Session(request)), &golden);
+    pin(Request::Call(Call::Session(request.clone())), &golden);
+
+    let many = |count| {
+        Request::Call(Call::Many(Many {
+            id,
+            is_ordered: true,
+            requests: vec![request.clone(); count],
+        }))
+    };
+    let golden = format!("22 0100000000000000 01 01000000 {}", hex(&request));
+    pin(many(1), &golden);
+    assert!(Request::decode_all(many(256).to_bytes()).is_ok());
+    let error = Request::decode_all(many(257).to_bytes()).unwrap_err();
+    assert!(error.to_string().contains("joined requests"), "{error}");
 }
 
 #[test]
@@ -90,7 +103,10 @@ fn responses_keep_their_bytes() {
         answer: ClientAnswer::Busy,
     };
     let golden = format!("00 {}", hex(&response));
-    pin(Response::Call(response), &golden);
+    pin(Response::Call(response.clone()), &golden);
+    let golden = format!("0a 0200000000000000 02000000 00 01 {}", hex(&response));
+    let many = Response::Many(RequestId(2), vec![None, Some(response)]);
+    pin(many, &golden);
     let status = NodeStatus {
         node: NodeId(1),
         role: "r".into(),
@@ -129,7 +145,7 @@ fn details_keep_their_bytes_and_may_gain_fields() {
         matched: LogIndex(8),
         ..PeerDetails::default()
     };
-    let details = Response::Details(Box::new(NodeDetails {
+    let details = NodeDetails {
         version: "v".into(),
         uptime_ms: 1,
         last: LogIndex(2),
@@ -139,9 +155,14 @@ fn details_keep_their_bytes_and_may_gain_fields() {
         outstanding_requests: 6,
         peers: vec![peer],
         ..NodeDetails::default()
+    };
+    let full = Response::Details(Box::new(NodeDetails {
+        transfers: Some(Vec::new()),
+        ..details.clone()
     }));
-    let later = (details.clone(), 9_u64).to_bytes();
-    assert_eq!(Response::decode_all(later).as_ref(), Ok(&details));
+    let later = (full.clone(), 9_u64).to_bytes();
+    assert_eq!(Response::decode_all(later), Ok(full));
+    let details = Response::Details(Box::new(details));
     let fields = "06 01000000 76 00000000 00 0100000000000000 00 00 0200000000000000 0300000000000000 \
                   0400000000000000 0500000000000000 0600000000000000 00000000 01000000 \
                   0700000000000000 0800000000000000 0000000000000000 00000000 00 00000000 00 00 00000000";
@@ -168,14 +189,19 @@ fn a_roster_keeps_its_bytes_and_may_gain_fields() {
         entries: vec![entry],
         longest_command: None,
         is_restored: None,
+        joins: None,
     };
     let golden = "08 0100000000000000 0200000000000000 01 01000000 63 01 01000000 6b 01000000 \
                   0300000000000000 01 01000000 6e 01000000 61 01 01000000 62 01";
     pin(Response::Roster(Box::new(roster.clone())), golden);
 
-    for (is_restored, end) in [(None, &[][..]), (Some(true), &[1])] {
+    for (is_restored, joins, end) in [
+        (None, None, &[][..]),
+        (Some(true), None, &[1]),
+        (Some(false), Some(true), &[0, 1]),
+    ] {
         roster.longest_command = Some(5);
-        roster.is_restored = is_restored;
+        (roster.is_restored, roster.joins) = (is_restored, joins);
         let roster = Response::Roster(Box::new(roster.clone()));
         assert_eq!(
             Response::decode_all(roster.to_bytes()).as_ref(),
