@@ -50,11 +50,27 @@ struct Directory {
     path: PathBuf,
     number: u64,
     counts: AtomicBool,
+    lock: Lock,
+}
+
+/// The right to the directories of all generations. Each open generation keeps it.
+#[derive(Clone)]
+pub(super) struct Lock(#[expect(dead_code, reason = "its drop unlocks")] Arc<File>);
+
+impl Lock {
+    pub(super) fn take(parent: &Path) -> Result<Self> {
+        let file = File::create(parent.join("lock"))?;
+        match file.try_lock() {
+            Ok(()) => Ok(Self(Arc::new(file))),
+            Err(fs::TryLockError::WouldBlock) => Err(fjall::Error::Locked.into()),
+            Err(fs::TryLockError::Error(error)) => Err(error.into()),
+        }
+    }
 }
 
 impl Generation {
     /// Opens the last generation that counts, if there is one, and deletes all others.
-    pub(super) fn open_last(parent: &Path) -> Result<Option<Self>> {
+    pub(super) fn open_last(parent: &Path, lock: Lock) -> Result<Option<Self>> {
         let mut all = Vec::new();
         for entry in fs::read_dir(parent)? {
             let path = entry?.path();
@@ -72,30 +88,34 @@ impl Generation {
             return Err(Fault::Damaged("the file `version` is missing".into()));
         }
 
-        // The lock of this database keeps other processes from the rest.
-        let last = Self::open(path, number, true)?;
-        all.iter()
-            .try_for_each(|(.., path)| fs::remove_dir_all(path))?;
+        let last = Self::open(path, number, true, lock)?;
+        // A crash may have come before the sync that lets this generation count.
+        sync_directory(parent)?;
+        for (.., path) in all {
+            // The next start repeats this.
+            _ = fs::remove_dir_all(path);
+        }
         Ok(Some(last))
     }
 
     /// Creates a generation that does not count yet.
-    pub(super) fn create(parent: &Path, number: u64) -> Result<Self> {
+    pub(super) fn create(parent: &Path, number: u64, lock: Lock) -> Result<Self> {
         let path = parent.join(format!("{PREFIX}{number}"));
         File::create(path.with_extension(UNFINISHED))?;
         sync_directory(parent)?;
         if path.try_exists()? {
             fs::remove_dir_all(&path)?;
         }
-        Self::open(path, number, false)
+        Self::open(path, number, false, lock)
     }
 
     /// Creates the generation after this one.
     pub(super) fn create_next(&self) -> Result<Self> {
-        Self::create(self.parent(), self.directory.number + 1)
+        let own = &self.directory;
+        Self::create(self.parent(), own.number + 1, own.lock.clone())
     }
 
-    fn open(path: PathBuf, number: u64, counts: bool) -> Result<Self> {
+    fn open(path: PathBuf, number: u64, counts: bool, lock: Lock) -> Result<Self> {
         // With fewer threads, a flush could wait behind a compaction.
         let builder = Database::builder(&path).worker_threads(3);
         let builder = builder.max_journaling_size(64 << 20);
@@ -109,6 +129,7 @@ impl Generation {
                 path,
                 number,
                 counts,
+                lock,
             },
         })
     }
@@ -137,8 +158,10 @@ impl Generation {
     /// Waits while flushes or compactions lag. The engine has such a wait, too, but it does not end
     /// if these have failed, as on a full disk.
     pub(super) fn await_room(&self) -> Result<()> {
-        while self.keyspace.sealed_memtable_count() >= 2 || self.keyspace.tree.l0_run_count() >= 18
-        {
+        // Only a flush starts compactions, so without one the writes must go on.
+        let compaction_lags =
+            || self.keyspace.tree.l0_run_count() >= 18 && self.database.active_compactions() > 0;
+        while self.keyspace.sealed_memtable_count() >= 2 || compaction_lags() {
             self.database.persist(PersistMode::Buffer)?;
             std::thread::sleep(Duration::from_millis(2));
         }

@@ -17,7 +17,7 @@ use fjall::{AnyTree, Guard, Readable as _, Slice, Snapshot};
 use synod_core::{Decode as _, Encode as _};
 use synod_store::system::sync_directory;
 
-use super::generation::{Fault, Generation, Result};
+use super::generation::{Fault, Generation, Lock, Result};
 use super::merge::Row;
 use crate::runtime::lock;
 
@@ -71,10 +71,11 @@ impl Store {
         let missing = directory.ancestors().take_while(|it| !it.exists()).count();
         fs::create_dir_all(&directory)?;
         (directory.ancestors().skip(1).take(missing)).try_for_each(sync_directory)?;
-        let generation = match Generation::open_last(&directory)? {
+        let own = Lock::take(&directory)?;
+        let generation = match Generation::open_last(&directory, own.clone())? {
             Some(generation) => generation,
             None => {
-                let first = Generation::create(&directory, 0)?;
+                let first = Generation::create(&directory, 0, own)?;
                 first.keyspace.insert(HEAD, &head(Totals::default())[..])?;
                 first.finish(None)?;
                 first
