@@ -149,8 +149,8 @@ async fn import(client: &Client<Stock>) -> Outcome {
         match result {
             Ok(Ok(_)) => {}
             Ok(Err(why)) => println!("row {row}: the state machine says: {why}"),
-            Err(error) if error.may_have_effect() => println!("row {row}: check it: {error}"),
-            Err(error) => return Err(format!("go on at row {row}: {error}").into()),
+            Err(synod::RequestError::ResultLost(why)) => println!("row {row} is applied: {why}"),
+            Err(error) => return Err(format!("the import has ended at row {row}: {error}").into()),
         }
     }
     assert_eq!(client.query("item 4999").await?, 1);

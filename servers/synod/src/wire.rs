@@ -202,6 +202,16 @@ pub(crate) fn long_command(command: &Bytes, limit: usize) -> Option<String> {
     excess(command, limit).map(|why| format!("{why}; {advice}"))
 }
 
+pub(crate) const fn result_bytes(response: &ClientResponse) -> usize {
+    match &response.answer {
+        ClientAnswer::Applied { response, .. } | ClientAnswer::Read { response, .. } => {
+            response.len()
+        }
+        ClientAnswer::Refused(why) => why.len(),
+        ClientAnswer::NotLeader | ClientAnswer::Busy | ClientAnswer::Unknown => 0,
+    }
+}
+
 /// Returns the hash by which a watch compares answers.
 pub(crate) fn digest(answer: &[u8]) -> u64 {
     xxhash_rust::xxh3::xxh3_64(answer)

@@ -12,7 +12,8 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::future::BoxFuture;
+use futures::channel::oneshot;
+use futures::future::{BoxFuture, Either, select};
 use futures::stream::{self, FuturesOrdered};
 use futures::{FutureExt as _, Stream, StreamExt as _};
 use synod_core::client::{
@@ -29,7 +30,7 @@ use super::route::Route;
 use super::sessions::Sessions;
 use crate::error::RequestError;
 use crate::runtime::fresh_seed;
-use crate::wire::Many;
+use crate::wire::{Many, result_bytes};
 
 /// The bytes of commands without a result from which no further one is taken.
 const WINDOW_BYTES: usize = 4 << 20;
@@ -40,8 +41,15 @@ const ATTEMPTS: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_se
 /// The pauses between failed attempts.
 const PAUSES: Backoff = Backoff::new(Duration::from_millis(5), Duration::from_millis(100));
 
-/// The time for a result beyond which fewer commands are sent ahead, or the last would time out.
+/// The bytes of results that may be under way. A session keeps them for a retry.
+const RESULT_BYTES: usize = 256 << 10;
+
+/// The delay beyond that of the quickest attempt from which fewer commands are sent ahead, or the last
+/// would time out.
 const SLOW: Duration = Duration::from_millis(250);
+
+/// The pause after which a new session is opened. The former one might expire during a retry.
+const IDLE: Duration = Duration::from_mins(5);
 
 /// How long commands go one at a time after a cluster has refused their order.
 const ONE_BY_ONE: Duration = Duration::from_secs(1);
@@ -51,7 +59,7 @@ type Outcome = Result<Bytes, RequestError>;
 /// An attempt that has ended.
 struct Attempt {
     count: usize,
-    began: Instant,
+    took: Duration,
     is_ordered: bool,
     responses: Result<Vec<ClientResponse>, AskError>,
 }
@@ -77,6 +85,9 @@ pub(super) fn submit<S: Stream<Item = Outcome>>(
         attempts: FuturesOrdered::new(),
         sent: 0,
         window: 1,
+        quickest: Duration::MAX,
+        last_result: None,
+        failures: 0,
         ordered_from: Instant::START,
     };
     Box::pin(stream::unfold(order, next).fuse())
@@ -103,6 +114,10 @@ struct Order<S> {
     /// The number of waiting commands in these attempts, and its limit.
     sent: usize,
     window: usize,
+    quickest: Duration,
+    last_result: Option<Instant>,
+    /// The number of attempts that have failed since.
+    failures: u32,
     /// The time until which commands go one at a time, as any release applies them.
     ordered_from: Instant,
 }
@@ -153,11 +168,12 @@ impl<S: Stream<Item = Outcome>> Order<S> {
         let route = Arc::clone(self.client.route());
         let runtime = route.runtime();
         let end = runtime.now() + self.client.timeout;
-        let (mut failures, mut silences) = (0, 0);
+        let mut silences = 0;
+        self.failures = 0;
         let error = loop {
             if !self.is_in_doubt() {
                 route.check_running()?;
-                self.follow_cluster()?;
+                self.renew_session()?;
             }
             let within = ATTEMPTS.ceiling(silences).min(end.since(runtime.now()));
             let setback = timeout(runtime, within, self.attempt(&route)).await;
@@ -176,11 +192,12 @@ impl<S: Stream<Item = Outcome>> Order<S> {
             if !self.results.is_empty() {
                 return Ok(());
             }
-            if failures > 1 {
+            if self.failures > 1 {
                 route.refresh();
             }
-            runtime.sleep(PAUSES.delay(failures, fresh_seed())).await;
-            failures += 1;
+            let pause = PAUSES.delay(self.failures, fresh_seed());
+            runtime.sleep(pause).await;
+            self.failures += 1;
             if runtime.now() >= end {
                 break ClientError::TimedOut;
             }
@@ -200,11 +217,19 @@ impl<S: Stream<Item = Outcome>> Order<S> {
         self.waiting.front().is_some_and(|(_, copies)| *copies > 0)
     }
 
-    /// Takes the sessions of the client's present cluster.
-    fn follow_cluster(&mut self) -> Result<(), RequestError> {
+    /// Leaves a session that is idle, or that is not in the client's present cluster.
+    fn renew_session(&mut self) -> Result<(), RequestError> {
         let sessions = self.client.sessions_for(&mut self.caller)?;
+        let now = self.client.route().runtime().now();
         if !Arc::ptr_eq(&sessions, &self.sessions) {
+            if self.last_result.is_some() {
+                let why = "the cluster was restored, and may lack earlier commands of this call";
+                return Err(RequestError::Refused(why.into()));
+            }
             self.sessions = sessions;
+            self.forget_session();
+        } else if self.last_result.is_some_and(|it| now.since(it) >= IDLE) {
+            self.last_result = Some(now);
             self.forget_session();
         }
         Ok(())
@@ -242,7 +267,7 @@ impl<S: Stream<Item = Outcome>> Order<S> {
         });
         let Attempt {
             count,
-            began,
+            took,
             is_ordered,
             responses,
         } = oldest.await.expect("a command waits");
@@ -254,13 +279,20 @@ impl<S: Stream<Item = Outcome>> Order<S> {
         })?;
 
         let leader = responses.last().and_then(|it| it.leader);
-        responses
-            .into_iter()
-            .try_for_each(|it| self.settle(it, is_ordered, route))?;
-        self.window = match route.runtime().now().since(began) < SLOW {
+        let bytes: usize = responses.iter().map(result_bytes).sum();
+        let settle = |it| self.settle(it, is_ordered, route);
+        let settled = responses.into_iter().try_for_each(settle);
+        if !self.results.is_empty() {
+            self.last_result = Some(route.runtime().now());
+        }
+        settled?;
+
+        self.quickest = self.quickest.min(took);
+        let window = match took < self.quickest + SLOW {
             true => (self.window + count).min(ORDERED_WINDOW as usize),
-            false => self.window.saturating_sub(count / 2).max(1),
+            false => self.window.saturating_sub(count / 2),
         };
+        self.window = window.min(RESULT_BYTES * count / bytes.max(1)).max(1);
         // Commands at two nodes could overtake each other.
         if self.sent == 0 {
             self.follow(route, leader);
@@ -274,11 +306,8 @@ impl<S: Stream<Item = Outcome>> Order<S> {
             self.to = nodes[0];
         }
         let nonce = protected_session_nonce(fresh_seed());
-        let asked = route.ask(
-            self.sessions.epoch,
-            self.to,
-            request(ClientCall::Open { nonce }),
-        );
+        let open = request(ClientCall::Open { nonce }, self.failures);
+        let asked = route.ask(self.sessions.epoch, self.to, open);
         let response = asked.await.map_err(|_| Setback::Retry(None))?;
         match response.answer {
             ClientAnswer::Applied {
@@ -324,12 +353,13 @@ impl<S: Stream<Item = Outcome>> Order<S> {
                     break;
                 }
                 let (seq, command) = (below + (self.sent + requests.len()) as u64, command.clone());
-                requests.push(request(ClientCall::Command {
+                let call = ClientCall::Command {
                     client,
                     seq,
                     below,
                     command,
-                }));
+                };
+                requests.push(request(call, self.failures));
                 *copies += 1;
             }
             let count = requests.len();
@@ -339,16 +369,20 @@ impl<S: Stream<Item = Outcome>> Order<S> {
                 is_ordered,
                 requests,
             };
-            let (route, epoch, to) = (Arc::clone(route), self.sessions.epoch, self.to);
-            let attempt = async move {
-                let responses = route.ask_all(epoch, to, many).await;
+            let (own, epoch, to) = (Arc::clone(route), self.sessions.epoch, self.to);
+            let asking = async move {
+                let responses = own.ask_all(epoch, to, many).await;
+                (responses, own.runtime().now().since(now))
+            };
+            let attempt = detach(route, asking.boxed()).map(move |outcome| {
+                let (responses, took) = outcome.unwrap_or((Err(AskError::Broken), Duration::ZERO));
                 Attempt {
                     count,
-                    began: now,
+                    took,
                     is_ordered,
                     responses,
                 }
-            };
+            });
             self.attempts.push_back(attempt.boxed());
         }
     }
@@ -437,7 +471,7 @@ impl<S> Drop for Order<S> {
             );
             // If this fails, the session expires.
             self.client.route().runtime().spawn(async move {
-                let close = route.ask(epoch, to, request(ClientCall::Close { client }));
+                let close = route.ask(epoch, to, request(ClientCall::Close { client }, 0));
                 timeout(route.runtime(), ATTEMPTS.ceiling(0), close)
                     .await
                     .ok();
@@ -446,10 +480,28 @@ impl<S> Drop for Order<S> {
     }
 }
 
-const fn request(call: ClientCall) -> ClientRequest {
+/// Begins an attempt now, so that attempts keep their order, and continues it in a task until the
+/// receiver is dropped. Results that wait for a slow caller would otherwise count against the node.
+fn detach<T: Send + 'static>(
+    route: &Route,
+    mut asking: BoxFuture<'static, T>,
+) -> oneshot::Receiver<T> {
+    let (mut sender, receiver) = oneshot::channel();
+    match (&mut asking).now_or_never() {
+        Some(outcome) => drop(sender.send(outcome)),
+        None => route.runtime().spawn(async move {
+            if let Either::Left((outcome, _)) = select(asking, sender.cancellation()).await {
+                sender.send(outcome).ok();
+            }
+        }),
+    }
+    receiver
+}
+
+const fn request(call: ClientCall, failures: u32) -> ClientRequest {
     ClientRequest {
         id: RequestId(0),
-        attempt: 1,
+        attempt: failures + 1,
         call,
     }
 }

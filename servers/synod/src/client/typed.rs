@@ -94,16 +94,20 @@ impl<S: Api> Client<S> {
     /// | results | their commands |
     /// |---|---|
     /// | `Ok`, or [`RequestError::ResultLost`], which does not end the stream | were applied |
-    /// | [`RequestError::Unknown`] | may have been applied, from the first up to any of them |
+    /// | [`RequestError::Unknown`] | may have been applied or may still be, from the first up to any of them |
     /// | any other error | were not applied, and never will be |
     ///
-    /// Without an `Unknown`, go on with the first command that has failed. An error of your own in a
-    /// response is no failure here.
+    /// An error of your own in a response is no failure here. A restore of the cluster is one.
+    ///
+    /// Go on with the first command that has failed. If its error is `Unknown`, or if you have dropped
+    /// the stream, the earlier commands may still arrive. So number them, and let `apply` ignore a number
+    /// that it has seen. Or avoid the doubt: [a long time-out](Self::with_timeout) waits out an outage.
     ///
     /// # Earlier releases
     ///
     /// The first call brings the cluster to [format 2](crate::manual::releases#back-to-014), once all
-    /// members support it. Until then, the commands go one at a time.
+    /// members support it. Until then, the commands go one at a time. So do those of the client of
+    /// [`while_leader`](crate::Server::while_leader).
     pub fn submit_all<I: IntoIterator<Item = S::Command>>(
         &self,
         commands: I,

@@ -9,7 +9,7 @@ use synod_core::Encode as _;
 use synod_core::client::{ClientAnswer, ClientResponse, RequestId};
 use synod_core::session::SessionResponse;
 
-use crate::wire::{Call, MAX_PAYLOAD, Many, Request, Response, SMALL};
+use crate::wire::{Call, MAX_PAYLOAD, Many, Request, Response, SMALL, result_bytes};
 
 /// The outcome of one of several requests.
 pub(crate) enum Part<'a> {
@@ -25,10 +25,18 @@ pub(super) enum Work<'a> {
     Rest(BoxFuture<'a, ClientResponse>),
 }
 
-/// A response, and the requests that it leaves open, each with its call if that is to be watched.
+/// A response, and the requests that it leaves open.
 pub(super) struct Answered<'a> {
     pub(super) response: Response,
-    pub(super) open: Vec<(Option<Call>, Work<'a>)>,
+    pub(super) open: Vec<Rest<'a>>,
+}
+
+pub(super) struct Rest<'a> {
+    /// The call, if it is to be watched.
+    pub(super) call: Option<Call>,
+    pub(super) work: Work<'a>,
+    /// The length of a result that exists already, and that the node no longer counts.
+    pub(super) result_bytes: usize,
 }
 
 impl<'a> Answered<'a> {
@@ -41,18 +49,25 @@ impl<'a> Answered<'a> {
     pub(super) fn many(id: RequestId, parts: Vec<Part<'a>>) -> Self {
         let (mut open, mut room) = (Vec::new(), 4 * SMALL);
         let split = |(position, part)| {
-            let (mut call, rest) = match part {
+            let (mut call, result_bytes, rest) = match part {
                 Part::Answered(response) if result_bytes(&response) <= room.min(SMALL) => {
                     room -= result_bytes(&response);
                     return Some(response);
                 }
-                Part::Answered(response) => (None, ready(response).boxed()),
-                Part::Open(call, rest) => (call, rest),
+                Part::Answered(response) => {
+                    (None, result_bytes(&response), ready(response).boxed())
+                }
+                Part::Open(call, rest) => (call, 0, rest),
             };
             let id = Many::id_of(id, position);
             call.iter_mut().for_each(|it| *it.id_mut() = id);
             let rest = rest.map(move |response| ClientResponse { id, ..response });
-            open.push((call, Work::Rest(rest.boxed())));
+            let work = Work::Rest(rest.boxed());
+            open.push(Rest {
+                call,
+                work,
+                result_bytes,
+            });
             None
         };
         let response = Response::Many(id, parts.into_iter().enumerate().map(split).collect());
@@ -64,16 +79,6 @@ impl From<Response> for Answered<'_> {
     fn from(response: Response) -> Self {
         let open = Vec::new();
         Self { response, open }
-    }
-}
-
-const fn result_bytes(response: &ClientResponse) -> usize {
-    match &response.answer {
-        ClientAnswer::Applied { response, .. } | ClientAnswer::Read { response, .. } => {
-            response.len()
-        }
-        ClientAnswer::Refused(why) => why.len(),
-        ClientAnswer::NotLeader | ClientAnswer::Busy | ClientAnswer::Unknown => 0,
     }
 }
 

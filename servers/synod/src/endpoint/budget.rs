@@ -54,7 +54,9 @@ pub(super) struct Account<'a> {
     blocks: Vec<Share>,
     /// The memory of all requests under way.
     under_way: usize,
-    /// Whether that includes the watches.
+    /// Their number. Each of those that travel together counts.
+    pub(super) requests: usize,
+    /// Whether that memory includes the watches.
     pub(super) counts_watches: bool,
     /// Whether the connection is not read until one of these requests has its response.
     is_paused: bool,
@@ -72,6 +74,7 @@ impl<'a> Account<'a> {
             small: 0,
             blocks: Vec::new(),
             under_way: 0,
+            requests: 0,
             counts_watches: false,
             is_paused: false,
             unsent: None,
@@ -120,11 +123,17 @@ impl<'a> Account<'a> {
         let ticket = Ticket {
             small: if share.is_some() { 0 } else { len },
             held,
+            passed_on: 0,
+            requests: match &request {
+                Request::Call(call) => call.requests().len().max(1) as u16,
+                Request::Admin(_) | Request::Hello(..) => 1,
+            },
             is_recent: matches!(request, Request::Call(Call::Recent(_))),
             share,
         };
         self.small += ticket.small;
         self.under_way += ticket.held;
+        self.requests += usize::from(ticket.requests);
         Poll::Ready(Ok((request, ticket)))
     }
 
@@ -136,7 +145,8 @@ impl<'a> Account<'a> {
     /// Returns the memory of an answered request to the budget.
     pub(super) fn release(&mut self, cx: &Context<'_>, ticket: Ticket) {
         self.small -= ticket.small;
-        self.under_way -= ticket.held;
+        self.under_way = self.under_way + ticket.passed_on - ticket.held;
+        self.requests -= usize::from(ticket.requests);
         self.blocks.truncate(self.needed_blocks());
         if std::mem::take(&mut self.is_paused) {
             cx.waker().wake_by_ref();
@@ -185,13 +195,18 @@ pub(super) struct Ticket {
     small: usize,
     /// The bytes of the request and of its futures.
     held: usize,
+    /// The bytes of results that the tickets which were split off hold in addition.
+    passed_on: usize,
+    requests: u16,
     is_recent: bool,
     share: Option<Share>,
 }
 
 impl Ticket {
-    /// Moves one of so many equal `parts` to a new ticket.
-    pub(super) fn split_off(&mut self, parts: usize) -> Self {
+    /// Moves one of so many equal `parts` to a new ticket, for one request and its result.
+    pub(super) fn split_off(&mut self, parts: usize, result_bytes: usize) -> Self {
+        self.requests -= 1;
+        self.passed_on += result_bytes;
         let take = |bytes: &mut usize| {
             let part = *bytes / parts;
             *bytes -= part;
@@ -199,7 +214,9 @@ impl Ticket {
         };
         Self {
             small: take(&mut self.small),
-            held: take(&mut self.held),
+            held: take(&mut self.held) + result_bytes,
+            passed_on: 0,
+            requests: 1,
             is_recent: self.is_recent,
             share: self.share.as_mut().map(|share| Share {
                 budget: share.budget.clone(),

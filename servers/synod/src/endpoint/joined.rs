@@ -16,7 +16,7 @@ use super::Endpoint;
 use super::answered::Part;
 use super::builtin::allow_order;
 use crate::builtin::{Addressed, BuiltIn, in_order};
-use crate::wire::{Call, Many};
+use crate::wire::{Call, Many, SMALL, result_bytes};
 
 /// The time after which the queries without an answer go on alone.
 const PATIENCE: Duration = Duration::from_millis(10);
@@ -112,7 +112,11 @@ impl Endpoint {
         let mut next = 0;
         let all = poll_fn(|cx| {
             while let Some((read, response)) = open.get_mut(next) {
-                *response = Some(std::task::ready!(read.poll_unpin(cx)));
+                let response = response.insert(std::task::ready!(read.poll_unpin(cx)));
+                // The node counts the memory of the answers that stay with it.
+                if result_bytes(response) > SMALL {
+                    break;
+                }
                 next += 1;
             }
             Poll::Ready(())

@@ -123,12 +123,9 @@ async fn serve(stream: BoxStream, port: &Port, activity: &Activity) -> io::Resul
             is_frozen && redirects_for_freeze(endpoint, call)
                 || is_saturated && redirects_for_queries(endpoint, call)
         };
-        let mut room = if framed.has_room() {
-            BATCH.min(UNDER_WAY.saturating_sub(calls.len()))
-        } else {
-            0
-        };
+        let mut room = if framed.has_room() { BATCH } else { 0 };
         while room > 0
+            && account.requests < UNDER_WAY
             && let Poll::Ready((request, ticket)) = account.poll_request(cx, &mut framed)?
         {
             room -= 1;
@@ -150,6 +147,7 @@ async fn serve(stream: BoxStream, port: &Port, activity: &Activity) -> io::Resul
             }
             calls.push(request, ticket, now);
         }
+        let may_have_requests = room == 0 || account.requests >= UNDER_WAY;
         while framed.has_room()
             && let Some((response, ticket)) = calls.next_response(cx)
         {
@@ -162,7 +160,7 @@ async fn serve(stream: BoxStream, port: &Port, activity: &Activity) -> io::Resul
                 framed.push(&sign);
             }
         });
-        let has_more = !framed.has_room() || room == 0 && calls.len() < UNDER_WAY;
+        let has_more = !framed.has_room() || may_have_requests && account.requests < UNDER_WAY;
         let is_blocked = framed.poll_flush(cx)?.is_pending();
         // A client that reads no responses would keep their memory.
         watchdog.check(cx, is_blocked.then(|| framed.sent()))?;

@@ -85,10 +85,6 @@ impl<'a, F: Future<Output = Answered<'a>>> OpenCalls<'a, F> {
         }
     }
 
-    pub(super) fn len(&self) -> usize {
-        self.under_way.len()
-    }
-
     pub(super) fn is_empty(&self) -> bool {
         self.under_way.is_empty()
     }
@@ -128,10 +124,11 @@ impl<'a, F: Future<Output = Answered<'a>>> OpenCalls<'a, F> {
         };
         let (Answered { response, open }, mut ticket, watched_since) = next?;
         self.watched -= usize::from(watched_since.is_some());
-        for (parts, (call, work)) in (1..=open.len()).rev().zip(open) {
-            let watched = call.filter(|it| self.watches(it));
+        for (parts, rest) in (1..=open.len()).rev().zip(open) {
+            let watched = rest.call.filter(|it| self.watches(it));
             let arrived = watched_since.unwrap_or_else(Instant::now);
-            self.begin(work, watched, ticket.split_off(parts), arrived);
+            let ticket = ticket.split_off(parts, rest.result_bytes);
+            self.begin(rest.work, watched, ticket, arrived);
         }
         Some((response, ticket))
     }
@@ -253,6 +250,7 @@ pub(super) fn redirects_for_freeze(endpoint: &Endpoint, call: &Call) -> bool {
 /// `rounds` waits where it is, or it could starve.
 fn may_leave(endpoint: &Endpoint, call: &Call, rounds: usize) -> bool {
     let nodes = lock(&endpoint.gate.lifecycle).contacts.roster().len();
-    let has_tried_all = matches!(call, Call::Session(it) if it.attempt as usize > rounds * nodes);
+    let first = call.requests().first();
+    let has_tried_all = first.is_some_and(|it| it.attempt as usize > rounds * nodes);
     nodes > 1 && !has_tried_all
 }
