@@ -58,12 +58,16 @@ impl StateMachine for Store {
         let Ok((key, change)) = <(Bytes, Change)>::decode_all(command.clone()) else {
             return Answer::Malformed.to_bytes();
         };
+        synod::watch::notify(&key);
         self.change(&key, change).to_bytes()
     }
 
     fn query(&self, query: &Bytes) -> Bytes {
         match Query::decode_all(query.clone()) {
-            Ok(Query::Get(key)) => self.map.get(&key).map(Bytes::copy_from_slice).to_bytes(),
+            Ok(Query::Get(key)) => {
+                synod::watch::depend_on(&key);
+                self.map.get(&key).map(Bytes::copy_from_slice).to_bytes()
+            }
             Ok(Query::Summary) => self.summary().to_bytes(),
             Err(_) => Bytes::new(),
         }

@@ -80,16 +80,25 @@ pub(crate) struct Step {
     pub(crate) index: LogIndex,
     pub(crate) unix_ms: u64,
     pub(crate) version: u32,
-    /// The timers to set, with their time and command, or to cancel.
-    pub(crate) timers: Vec<(String, Option<(u64, Bytes)>)>,
+    /// The timers to set, or to cancel.
+    pub(crate) timers: Vec<(String, Option<Timer>)>,
     /// The number of random numbers so far.
     pub(crate) draws: u64,
     /// Whether the default of `Replicated::apply` has made this context.
     pub(crate) is_implicit: bool,
 }
 
+#[derive(Clone, Debug)]
+pub(crate) struct Timer {
+    /// A time of the cluster. For a lease, only its distance from the command counts.
+    pub(crate) due: u64,
+    pub(crate) command: Bytes,
+    pub(crate) is_lease: bool,
+}
+
 impl<S: Api> Context<S> {
-    /// Returns a context for a unit test, with the version [`Api::VERSION`]. Its timers never fire.
+    /// Returns a context for a unit test, with the version [`Api::VERSION`]. Its timers fire in
+    /// [`test::advance`](crate::test::advance).
     #[must_use]
     pub fn new(index: LogIndex, now: SystemTime) -> Self {
         let step = Step {
@@ -146,13 +155,36 @@ impl<S: Api> Context<S> {
     ///
     /// If the command cannot be [encoded](crate::encoding::encode).
     pub fn set_timer(&mut self, name: impl Into<String>, after: Duration, command: &S::Command) {
-        let command = encode(command).unwrap_or_else(|error| panic!("{error}"));
-        let after = u64::try_from(after.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX);
-        let due = self.step.unix_ms.saturating_add(after);
-        self.step.timers.push((name.into(), Some((due, command))));
+        self.schedule(name.into(), after, command, false);
     }
 
-    /// Removes the timer of this name, if there is one.
+    /// Sets a [timer](Self::set_timer) that counts only the time in which the cluster serves. Use it
+    /// for all that a client must renew: an outage of any length takes less than a second from it.
+    ///
+    /// A lease fires about half a second late, and no wall clock affects it. While there are leases,
+    /// the leader writes five entries a second.
+    ///
+    /// # Panics
+    ///
+    /// As for `set_timer`.
+    pub fn set_lease(&mut self, name: impl Into<String>, after: Duration, command: &S::Command) {
+        self.schedule(name.into(), after, command, true);
+    }
+
+    fn schedule(&mut self, name: String, after: Duration, command: &S::Command, is_lease: bool) {
+        let command = encode(command).unwrap_or_else(|error| panic!("{error}"));
+        let due = self.step.unix_ms.saturating_add(millis(after));
+        self.step.timers.push((
+            name,
+            Some(Timer {
+                due,
+                command,
+                is_lease,
+            }),
+        ));
+    }
+
+    /// Removes the timer or the lease of this name, if there is one.
     pub fn cancel_timer(&mut self, name: impl Into<String>) {
         self.step.timers.push((name.into(), None));
     }
@@ -169,6 +201,11 @@ impl Step {
         *self = context.step;
         result
     }
+}
+
+/// Rounds up.
+pub(crate) fn millis(time: Duration) -> u64 {
+    u64::try_from(time.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX)
 }
 
 pub(crate) fn unix_ms(time: SystemTime) -> u64 {

@@ -5,6 +5,7 @@
 mod builder;
 mod dialler;
 mod directory;
+mod feed;
 mod greeter;
 mod identity;
 #[cfg(feature = "limit")]

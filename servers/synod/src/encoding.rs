@@ -128,6 +128,9 @@ const FORMAT: u8 = 1;
 /// The first byte of an error text that replaces a response or an answer.
 const FAILURE: u8 = 0;
 
+/// The first words of the error for bytes of another type. Clients know them from all releases.
+const CANNOT_DECODE: &str = "cannot decode";
+
 /// `None` and `()`.
 const NIL: u8 = 0xc0;
 
@@ -240,6 +243,25 @@ pub(crate) fn decode_result<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Enco
         [FAILURE, why @ ..] => Err(EncodingError(printable(&String::from_utf8_lossy(why)))),
         _ => read(&mut open(bytes, MAX_DEPTH, type_name::<T>())?),
     }
+}
+
+#[cfg(feature = "test")]
+pub(crate) const fn is_failure(answer: &[u8]) -> bool {
+    matches!(answer, [FAILURE, ..])
+}
+
+/// Returns whether an answer says that the node could not decode its query.
+pub(crate) fn is_undecodable(answer: &[u8]) -> bool {
+    matches!(answer, [FAILURE, why @ ..] if why.starts_with(CANNOT_DECODE.as_bytes()))
+}
+
+/// Decodes a result for a client. If the releases may differ, the error names the order of an upgrade.
+pub(crate) fn decode_for_client<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
+    decode_result(bytes).map_err(|why| match bytes {
+        [FORMAT, ..] => format!("{why}; if the servers have a later release, upgrade this client: all clients must know a new variant before the servers send it"),
+        _ if is_undecodable(bytes) => format!("{why}; if this client has a later release, upgrade the servers first"),
+        _ => why.0,
+    })
 }
 
 /// Returns the name of a struct in the state that has a field which snapshots omit. This encodes
@@ -452,7 +474,7 @@ fn show_as<T: DeserializeOwned + Debug>(leaf: &[u8]) -> Option<String> {
 }
 
 fn undecodable(name: &str, why: &str) -> EncodingError {
-    EncodingError(format!("cannot decode {name}: {}", printable(why)))
+    EncodingError(format!("{CANNOT_DECODE} {name}: {}", printable(why)))
 }
 
 /// Shortens a text that quotes the input, and replaces its control characters.

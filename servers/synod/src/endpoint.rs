@@ -16,6 +16,7 @@ mod operations;
 mod reachability;
 mod readiness;
 mod service;
+mod watches;
 
 pub(crate) use answered::Part;
 pub(crate) use builtin::{loaded_status, open, propose};
@@ -26,3 +27,4 @@ pub(crate) use operations::Operations;
 pub(crate) use reachability::{Reachability, advice};
 pub(crate) use readiness::{Readiness, Unready};
 pub(crate) use service::Endpoint;
+pub(crate) use watches::evaluate_watches;

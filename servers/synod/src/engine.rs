@@ -2,12 +2,15 @@
 //! the timers, the feed and the built-in services. It starts no task, and its state depends on no clock.
 
 mod app;
+mod commands;
 mod comparison;
 mod control;
 mod database;
+mod feed_page;
 mod freezes;
 mod history;
 mod hosted;
+mod interests;
 pub(crate) mod markers;
 mod old_entries;
 mod options;
@@ -20,6 +23,8 @@ mod shared;
 mod state_machine;
 pub(crate) mod stored;
 mod stream;
+mod timers;
+mod watches;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -29,10 +34,8 @@ use bytes::Bytes;
 use synod_core::session::{Admission, SessionCommand, SessionResponse, SessionTable};
 use synod_core::{Chunks, ClusterId, Decode as _, Encode as _, LogIndex, NodeId};
 
-use crate::api::Step;
-use crate::builtin::{Addressed, FENCED, ServiceControl, in_order};
+use crate::builtin::in_order;
 use crate::durable::Result;
-use crate::encoding::{describe, failure};
 use crate::failure::{LACKS_IMPORT, as_text};
 use crate::replicated::UPGRADE;
 use crate::runtime::lock;
@@ -41,6 +44,7 @@ pub(crate) use app::{App, OnDisk, Raw};
 pub(crate) use comparison::hash;
 pub(crate) use control::{Control, SESSION, Transfer};
 pub(crate) use database::QUICK;
+pub(crate) use feed_page::FeedPage;
 use history::History;
 use hosted::Hosted;
 #[cfg(test)]
@@ -53,6 +57,9 @@ use records::Records;
 use responses::Responses;
 pub(crate) use shared::{Comparisons, Intake, News, Part, Shared, State};
 pub(crate) use stream::Reader;
+pub(crate) use timers::LONGEST_TICK;
+use watches::Written;
+pub(crate) use watches::{Due, Lane, Waiter};
 
 /// An application with the state that the server keeps for it.
 pub(crate) struct Engine {
@@ -74,6 +81,7 @@ pub(crate) struct Engine {
     longest: (LogIndex, Bytes),
     is_too_deep: bool,
     responses: Responses,
+    written: Written,
 }
 
 /// The state of the transaction.
@@ -96,7 +104,7 @@ impl Engine {
         let records = records.unwrap_or_default();
         let has_markers = stored::allows_markers(&records);
         let (mut records, sessions, stored) = stored::load(records, cluster)
-            .map_err(|why| format!("the records of the server in the database are unusable: {why}; correct its path, or start with an empty database"))?;
+            .map_err(|why| format!("the records of the server in the database are unusable: {why}; correct its path, or start with an empty database, and keep this one, which may be the only copy"))?;
         let contradicted = records.contradicted();
         let history = History::new(&mut records, stored, &options)?;
         if stored == LogIndex::START {
@@ -122,6 +130,7 @@ impl Engine {
             longest: Default::default(),
             is_too_deep: false,
             responses: Responses::default(),
+            written: Written::default(),
         };
         engine.check_version(records.version())?;
         (engine.shared.database).open(engine.app.syncer()?, has_markers)?;
@@ -192,7 +201,9 @@ impl Engine {
 
     /// Replaces all records.
     fn publish(&self, mut records: Records) {
-        if self.options.feed_bytes == 0 {
+        let keeps_feed = self.options.feed_bytes > 0;
+        self.shared.keeps_feed.store(keeps_feed, Relaxed);
+        if !keeps_feed {
             records.end_feed();
         }
         // The faulty state of this node may return through another one, after its repair.
@@ -301,6 +312,10 @@ impl Engine {
                 let due = self.shared.lock().records.take_timer(self.sessions.clock());
                 due.map_or(Ok(()), |command| self.run(index, &command).map(drop))
             }
+            Control::Tick(served) => {
+                self.shared.lock().records.tick(served);
+                Ok(())
+            }
             Control::ReadAll => {
                 let own = &mut self.shared.lock().comparisons;
                 (own.read_all, own.must_read) = (index, !self.shared.is_replaying());
@@ -319,88 +334,6 @@ impl Engine {
                 self.hosted.on_restore(&self.shared, at, restore);
                 Ok(())
             }
-        }
-    }
-
-    fn upgrade(&mut self, index: LogIndex, to: u32) -> Result<()> {
-        let what = |version| move || format!("entry {}, the upgrade to version {version}", index.0);
-        naming(what(to), || self.check_version(to))?;
-        let mut step = self.step(index);
-        for version in self.shared.version() + 1..=to {
-            step.version = version;
-            naming(what(version), || self.app.upgrade(&mut step))?;
-        }
-        self.end_step(&step);
-        self.shared.lock().records.set_version(to);
-        self.shared.version.store(to, Relaxed);
-        Ok(())
-    }
-
-    /// Applies the command of a client or a timer.
-    fn run(&mut self, index: LogIndex, command: &Bytes) -> Result<Bytes> {
-        if self.options.skipped.contains(&index) {
-            old_entries::skip(&self.shared, index);
-            return Ok(failure(
-                "an operator has had it skipped, so it has changed nothing",
-            ));
-        }
-        if let Some(control) = ServiceControl::parse(command).filter(|_| self.app.is_typed()) {
-            // Without `step`, so that the mere passing of time causes no comparison.
-            let at = (index, self.sessions.clock());
-            self.hosted.control(&self.shared, at, control);
-            return Ok(Bytes::new());
-        }
-        match Addressed::parse(command).filter(|_| self.app.is_typed()) {
-            None => self.run_own(index, command),
-            Some(Addressed::Service(service, inner)) => {
-                let at = (index, self.step(index).unix_ms);
-                let what = || format!("entry {}, a command for `{service}`", index.0);
-                let hosted = &mut self.hosted;
-                naming(what, || {
-                    hosted.apply(&self.shared, at, command, (service, &inner))
-                })
-            }
-            Some(Addressed::Fenced {
-                token,
-                lock: name,
-                command,
-            }) if hosted::holds(&self.shared, &name, token) => self.run_own(index, &command),
-            Some(Addressed::Fenced { .. }) => Ok(Bytes::from_static(FENCED)),
-        }
-    }
-
-    /// Applies a command of the application.
-    fn run_own(&mut self, index: LogIndex, command: &Bytes) -> Result<Bytes> {
-        if command.len() > self.longest.1.len() {
-            self.longest = (index, command.clone());
-        }
-        let mut step = self.step(index);
-        let what = || format!("entry {}, command {}", index.0, describe(command));
-        let response = naming(what, || self.app.apply(command, &mut step))?;
-        self.end_step(&step);
-        if self.options.feed_bytes > 0 {
-            let item = (command.clone(), response.clone()).to_bytes();
-            let limit = self.options.feed_bytes;
-            self.shared.lock().records.feed(index, item, limit);
-        }
-        Ok(response)
-    }
-
-    fn step(&self, index: LogIndex) -> Step {
-        self.shared.changed.store(index.0, Relaxed);
-        Step {
-            index,
-            unix_ms: self.sessions.clock(),
-            version: self.shared.version(),
-            ..Step::default()
-        }
-    }
-
-    fn end_step(&self, step: &Step) {
-        self.shared.own_change.store(step.index.0, Relaxed);
-        for (name, timer) in &step.timers {
-            let records = &mut self.shared.lock().records;
-            records.set_timer(name.as_bytes(), timer.clone());
         }
     }
 
@@ -426,6 +359,7 @@ impl Engine {
         if let Some(warning) = self.app.restore(data).map_err(as_text)? {
             self.shared.tell(News::Warning(warning));
         }
+        self.written.add_all();
         self.hosted.replace(&self.shared, &mut records)?;
         self.sessions = sessions;
         self.shared.database.on_restored();
@@ -464,11 +398,13 @@ impl Engine {
             ));
             self.stored = through;
         }
-        self.hosted.commit(&self.shared, through, &mut changes)?;
+        self.hosted.commit(&self.shared, &mut changes)?;
         let what = || format!("entry {}, the end of its batch", through.0);
         lock(&self.shared.queries).committing = through;
         naming(what, || self.app.commit(through, &Vec::from_iter(changes)))?;
         lock(&self.shared.queries).committed = through;
+        let keys = self.written.take(self.shared.is_watched());
+        self.shared.watches().on_commit(through, keys);
         self.shared.database.has_format.store(has_markers, Relaxed);
         self.batch = Batch::None;
         if !self.shared.lock().records.changed.is_empty() {

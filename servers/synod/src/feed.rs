@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures::stream::{self, Stream, StreamExt as _};
+use futures::stream::{self, BoxStream, Stream, StreamExt as _};
 use synod_core::{Decode as _, LogIndex};
 
 use crate::api::Api;
 use crate::encoding::{decode, decode_result};
 use crate::engine::Shared;
+use crate::error::RequestError;
 
 /// A command that was applied.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -37,7 +38,8 @@ pub enum FeedError {
         /// The first index at which a stream can begin.
         first: LogIndex,
     },
-    /// A command or its response does not have the types of this release. The stream continues.
+    /// A command or its response does not have the types of this release, or both exceed the 4 MiB
+    /// that a client can fetch. The stream continues.
     #[error("entry {}: {why}", index.0)]
     Undecodable {
         /// The index of the command.
@@ -45,6 +47,11 @@ pub enum FeedError {
         /// The reason.
         why: String,
     },
+    /// A [client](crate::Client::feed) could not ask the cluster. The stream continues after
+    /// [`RequestError::Unavailable`], and otherwise ends. It also ends if the cluster was restored,
+    /// because that may have lost commands which the stream has yielded.
+    #[error(transparent)]
+    Request(RequestError),
 }
 
 pub(crate) type Item<S> = Result<Applied<<S as Api>::Command, <S as Api>::Response>, FeedError>;
@@ -69,19 +76,29 @@ pub(crate) fn read<S: Api>(
         Some((item, later.map(|later| (Some(shared), later))))
     };
     let items = stream::unfold(Some((shared, from.max(LogIndex(1)))), next);
-    items.fuse().boxed().map(|item| {
+    typed::<S>(items.fuse().boxed())
+}
+
+/// Decodes the items of a feed.
+pub(crate) fn typed<S: Api>(
+    items: BoxStream<'static, Result<(LogIndex, Bytes), FeedError>>,
+) -> impl Stream<Item = Item<S>> + Send + Unpin + use<S> {
+    items.map(|item| {
         let (index, item) = item?;
-        typed::<S>(index, item).map_err(|why| FeedError::Undecodable {
+        applied::<S>(index, item).map_err(|why| FeedError::Undecodable {
             index,
             why: why.to_string(),
         })
     })
 }
 
-fn typed<S: Api>(
+fn applied<S: Api>(
     index: LogIndex,
     item: Bytes,
 ) -> crate::durable::Result<Applied<S::Command, S::Response>> {
+    if item.is_empty() {
+        return Err("the command and its response are too long for an answer to a client".into());
+    }
     let (command, response) = <(Bytes, Bytes)>::decode_all(item)?;
     Ok(Applied {
         index,

@@ -85,6 +85,7 @@ pub mod test;
 #[cfg(feature = "tls")]
 mod tls;
 mod verification;
+pub mod watch;
 mod wire;
 
 // `build.rs` makes the module `manual` from the pages. No program can name it, and the blocks of

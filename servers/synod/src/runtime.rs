@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures::channel::oneshot;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, Either, FutureExt as _, select};
 use synod_core::{Clock, Instant, NodeId};
 use synod_node::stream::{BoxStream, Incoming, Network};
 use synod_time::timeout;
@@ -55,6 +55,23 @@ impl Runtime {
 
     pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         self.spawn_boxed(Box::pin(task));
+    }
+
+    /// Begins some work now, and continues it in a task until the receiver is dropped.
+    pub(crate) fn detach<T: Send + 'static>(
+        &self,
+        mut work: BoxFuture<'static, T>,
+    ) -> oneshot::Receiver<T> {
+        let (mut sender, receiver) = oneshot::channel();
+        match (&mut work).now_or_never() {
+            Some(outcome) => drop(sender.send(outcome)),
+            None => self.spawn(async move {
+                if let Either::Left((outcome, _)) = select(work, sender.cancellation()).await {
+                    sender.send(outcome).ok();
+                }
+            }),
+        }
+        receiver
     }
 
     /// A runtime has much code for each type of task, so all tasks have the same type.

@@ -5,8 +5,10 @@
 mod check;
 mod cluster;
 mod network;
+mod timers;
 
 #[cfg(feature = "test")]
-pub use check::{check, check_with};
+pub use check::{check, check_durable, check_with};
 pub use cluster::MemoryCluster;
 pub use network::check_network;
+pub use timers::{advance, timers};

@@ -5,6 +5,7 @@
 //! | 1, … | a value of the application: see `encoding` |
 //! | 2, the tag of a service, … | a request to that service |
 //! | 2, 0, a token, the name of a lock, … | a command of the application that needs this grant |
+//! | 2, 253, an index | a query for the feed: see `engine::feed_page` |
 //! | 2, 254, … | a command that keeps its order: see `in_order` |
 //! | 2, 255, … | an entry of a server for all services: see `control` |
 //!

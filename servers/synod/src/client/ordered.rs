@@ -12,8 +12,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::channel::oneshot;
-use futures::future::{BoxFuture, Either, select};
+use futures::future::BoxFuture;
 use futures::stream::{self, FuturesOrdered};
 use futures::{FutureExt as _, Stream, StreamExt as _};
 use synod_core::client::{
@@ -174,6 +173,8 @@ impl<S: Stream<Item = Outcome>> Order<S> {
             if !self.is_in_doubt() {
                 route.check_running()?;
                 self.renew_session()?;
+            } else if self.sessions.epoch != route.epoch() {
+                break ClientError::Unknown;
             }
             let within = ATTEMPTS.ceiling(silences).min(end.since(runtime.now()));
             let setback = timeout(runtime, within, self.attempt(&route)).await;
@@ -278,6 +279,9 @@ impl<S: Stream<Item = Outcome>> Order<S> {
             Setback::Retry(None)
         })?;
 
+        for ((_, copies), response) in self.waiting.iter_mut().zip(&responses) {
+            *copies -= u32::from(has_no_effect(&response.answer));
+        }
         let leader = responses.last().and_then(|it| it.leader);
         let bytes: usize = responses.iter().map(result_bytes).sum();
         let settle = |it| self.settle(it, is_ordered, route);
@@ -290,7 +294,7 @@ impl<S: Stream<Item = Outcome>> Order<S> {
         self.quickest = self.quickest.min(took);
         let window = match took < self.quickest + SLOW {
             true => (self.window + count).min(ORDERED_WINDOW as usize),
-            false => self.window.saturating_sub(count / 2),
+            false => self.window.saturating_sub(count.div_ceil(2)),
         };
         self.window = window.min(RESULT_BYTES * count / bytes.max(1)).max(1);
         // Commands at two nodes could overtake each other.
@@ -346,6 +350,10 @@ impl<S: Stream<Item = Outcome>> Order<S> {
             .len()
             .min(if is_ordered { self.window } else { 1 });
         while self.sent < end {
+            // A lone command measures the path again, which may have become slower.
+            if self.window == 1 {
+                self.quickest = Duration::MAX;
+            }
             let (mut requests, mut bytes) = (Vec::new(), 0);
             for (command, copies) in self.waiting.range_mut(self.sent..end) {
                 bytes += command.len();
@@ -374,7 +382,8 @@ impl<S: Stream<Item = Outcome>> Order<S> {
                 let responses = own.ask_all(epoch, to, many).await;
                 (responses, own.runtime().now().since(now))
             };
-            let attempt = detach(route, asking.boxed()).map(move |outcome| {
+            // Results that waited for a slow caller would count against the node.
+            let attempt = route.runtime().detach(asking.boxed()).map(move |outcome| {
                 let (responses, took) = outcome.unwrap_or((Err(AskError::Broken), Duration::ZERO));
                 Attempt {
                     count,
@@ -395,7 +404,7 @@ impl<S: Stream<Item = Outcome>> Order<S> {
         route: &Route,
     ) -> Result<(), Setback> {
         let retry = Setback::Retry(response.leader);
-        let setback = match response.answer {
+        Err(match response.answer {
             ClientAnswer::Applied { index, response } => {
                 match SessionResponse::decode_all(response) {
                     Ok(SessionResponse::Done(response)) => {
@@ -406,18 +415,16 @@ impl<S: Stream<Item = Outcome>> Order<S> {
                         self.complete(Err(ClientError::ResponseLost));
                         return Ok(());
                     }
-                    Ok(SessionResponse::Expired) if self.waiting[0].1 == 1 => {
+                    Ok(SessionResponse::Expired) if !self.is_in_doubt() => {
                         self.forget_session();
-                        return Err(retry);
+                        retry
                     }
                     Ok(SessionResponse::Expired) => Setback::Final(ClientError::Unknown),
-                    Ok(SessionResponse::Ahead) => retry,
-                    Ok(_) | Err(_) => return Err(retry),
+                    Ok(_) | Err(_) => retry,
                 }
             }
-            ClientAnswer::Unknown | ClientAnswer::Read { .. } => return Err(retry),
+            ClientAnswer::Unknown | ClientAnswer::Read { .. } | ClientAnswer::Busy => retry,
             ClientAnswer::NotLeader => Setback::Retry(response.leader.filter(|it| *it != self.to)),
-            ClientAnswer::Busy => retry,
             ClientAnswer::Refused(_) if self.sessions.epoch != route.epoch() => retry,
             // The cluster may have refused only the order.
             ClientAnswer::Refused(_) if is_ordered => {
@@ -425,9 +432,7 @@ impl<S: Stream<Item = Outcome>> Order<S> {
                 Setback::Retry(Some(self.to))
             }
             ClientAnswer::Refused(why) => Setback::Final(ClientError::Refused(why)),
-        };
-        self.waiting[0].1 -= 1;
-        Err(setback)
+        })
     }
 
     /// Gives the first waiting command its result. It was applied.
@@ -445,11 +450,8 @@ impl<S: Stream<Item = Outcome>> Order<S> {
     /// Ends the order. The first waiting command gets `error`, and each later one learns whether it
     /// may have been applied.
     fn fail(&mut self, error: RequestError) {
-        let doubtful = self
-            .waiting
-            .iter()
-            .take_while(|(_, copies)| *copies > 0)
-            .count();
+        let copies = self.waiting.iter().map(|(_, copies)| *copies);
+        let doubtful = copies.take_while(|it| *it > 0).count();
         let refused = RequestError::Refused("an earlier command of this call has failed".into());
         let errors = (0..self.waiting.len()).map(|at| match at < doubtful.max(1) {
             true => error.clone(),
@@ -464,38 +466,27 @@ impl<S: Stream<Item = Outcome>> Order<S> {
 impl<S> Drop for Order<S> {
     fn drop(&mut self) {
         if let Some((client, _)) = self.session {
-            let (route, epoch, to) = (
-                Arc::clone(self.client.route()),
-                self.sessions.epoch,
-                self.to,
-            );
+            let route = Arc::clone(self.client.route());
+            let (epoch, to) = (self.sessions.epoch, self.to);
             // If this fails, the session expires.
             self.client.route().runtime().spawn(async move {
                 let close = route.ask(epoch, to, request(ClientCall::Close { client }, 0));
-                timeout(route.runtime(), ATTEMPTS.ceiling(0), close)
-                    .await
-                    .ok();
+                _ = timeout(route.runtime(), ATTEMPTS.ceiling(0), close).await;
             });
         }
     }
 }
 
-/// Begins an attempt now, so that attempts keep their order, and continues it in a task until the
-/// receiver is dropped. Results that wait for a slow caller would otherwise count against the node.
-fn detach<T: Send + 'static>(
-    route: &Route,
-    mut asking: BoxFuture<'static, T>,
-) -> oneshot::Receiver<T> {
-    let (mut sender, receiver) = oneshot::channel();
-    match (&mut asking).now_or_never() {
-        Some(outcome) => drop(sender.send(outcome)),
-        None => route.runtime().spawn(async move {
-            if let Either::Left((outcome, _)) = select(asking, sender.cancellation()).await {
-                sender.send(outcome).ok();
-            }
-        }),
+/// Returns whether the copy of a command that has got this answer is never applied.
+fn has_no_effect(answer: &ClientAnswer) -> bool {
+    match answer {
+        ClientAnswer::Applied { response, .. } => matches!(
+            SessionResponse::decode_all(response.clone()),
+            Ok(SessionResponse::Expired | SessionResponse::Ahead)
+        ),
+        ClientAnswer::NotLeader | ClientAnswer::Busy | ClientAnswer::Refused(_) => true,
+        ClientAnswer::Unknown | ClientAnswer::Read { .. } => false,
     }
-    receiver
 }
 
 const fn request(call: ClientCall, failures: u32) -> ClientRequest {

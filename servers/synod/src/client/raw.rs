@@ -16,6 +16,7 @@ use super::Route;
 use super::directory::Replacement;
 use super::sessions::{Counted, SESSIONS, Sessions};
 use crate::builtin::BuiltIn;
+use crate::encoding::is_undecodable;
 use crate::error::RequestError;
 use crate::runtime::{fresh_seed, lock};
 use crate::wire::{Call, LONG_POLL, MAX_PAYLOAD, RecentQuery, digest, excess};
@@ -28,6 +29,9 @@ const PAUSE: Duration = Duration::from_millis(20);
 
 /// A watch leaves a replica that has not heard from a leader for this long.
 const WATCH_STALENESS: Duration = Duration::from_secs(1);
+
+/// The digest with which a watch asks for its first answer.
+const NO_ANSWER: u64 = 0;
 
 /// The most watches and queries with bounded staleness under way. More would fill the connection, and delay commands.
 const MAX_RECENT: u32 = 2048;
@@ -42,6 +46,8 @@ pub struct RawClient {
     pub(crate) prefers_leader: bool,
     /// Whether its calls leave the report of a replaced cluster to those of its clones.
     is_background: bool,
+    /// Whether its answers are encoded values, and so show that a node cannot decode a query.
+    pub(super) is_typed: bool,
 }
 
 struct Shared {
@@ -89,6 +95,7 @@ impl RawClient {
             timeout: Duration::from_secs(10),
             prefers_leader: false,
             is_background: false,
+            is_typed: false,
         }
     }
 
@@ -139,16 +146,27 @@ impl RawClient {
 
     /// Answers a query at a level of consistency.
     pub async fn query_at(&self, query: Bytes, level: ReadLevel) -> Result<Bytes, RequestError> {
-        let query = self.address(query);
-        check_length(&query)?;
-        self.request(|sessions, session, within| {
+        let addressed = self.address(query.clone());
+        check_length(&addressed)?;
+        let asked = self.request(|sessions, session, within| {
             let mut level = level;
             if let ReadLevel::Session(token) = &mut level {
                 *token = sessions.token().max(*token);
             }
-            session.read(query.clone(), level, within)
-        })
-        .await
+            session.read(addressed.clone(), level, within)
+        });
+        match asked.await? {
+            answer if self.is_unknown_query(&answer) => {
+                let again = Box::pin(self.query_within(query, Duration::ZERO));
+                Ok(again.await.unwrap_or(answer))
+            }
+            answer => Ok(answer),
+        }
+    }
+
+    /// Returns whether a node could not decode a query. During an upgrade, another one may know it.
+    fn is_unknown_query(&self, answer: &[u8]) -> bool {
+        self.is_typed && is_undecodable(answer)
     }
 
     /// Answers a query with bounded staleness.
@@ -167,22 +185,29 @@ impl RawClient {
     pub fn watch(&self, query: Bytes) -> BoxStream<'static, Result<Bytes, RequestError>> {
         let next = |state: Option<(Self, Bytes, Option<u64>, Caller)>| async {
             let (client, query, known, mut caller) = state?;
-            let staleness = known.map_or(Duration::ZERO, |_| WATCH_STALENESS);
-            let asked = client.ask_replicas(query.clone(), staleness, known, &mut caller);
-            let answer = asked.await;
-            caller.marks_reported = false;
-            let continues = !matches!(
-                answer,
-                Err(RequestError::Refused(_)
-                    | RequestError::Overloaded(_)
-                    | RequestError::Stopped(_))
-            );
+            let answer = client.next_answer(query.clone(), known, &mut caller).await;
+            let continues = !answer.as_ref().is_err_and(ends_watch);
             let known = answer.as_deref().ok().map(digest);
             Some((answer, continues.then_some((client, query, known, caller))))
         };
         stream::unfold(Some((self.clone(), query, None, self.caller())), next)
             .fuse()
             .boxed()
+    }
+
+    /// Waits for an answer whose digest is not the `known` one. Without one, the answer is linearizable.
+    pub(super) async fn next_answer(
+        &self,
+        query: Bytes,
+        known: Option<u64>,
+        caller: &mut Caller,
+    ) -> Result<Bytes, RequestError> {
+        let staleness = known.map_or(Duration::ZERO, |_| WATCH_STALENESS);
+        let answer = self
+            .ask_replicas(query, staleness, known.or(Some(NO_ANSWER)), caller)
+            .await;
+        caller.marks_reported = false;
+        answer
     }
 
     /// Returns a token for all that this client and its clones have seen.
@@ -304,10 +329,14 @@ impl RawClient {
         }
         let _under_way = Counted::new(recent);
         let runtime = route.runtime();
-        let wait = unless.map_or(Duration::ZERO, |_| LONG_POLL);
+        let waits = unless.is_some() && !max_staleness.is_zero();
+        let wait = if waits { LONG_POLL } else { Duration::ZERO };
         let mut until = runtime.now() + wait + self.timeout;
         let mut timeouts = 0;
         let mut failures = 0;
+        // The answer of a node that cannot decode the query, and the nodes that are not asked again.
+        let mut undecodable = None;
+        let mut skipped = Vec::new();
         while runtime.now() < until {
             route.check_running()?;
             let sessions = self.sessions_for(caller)?;
@@ -319,7 +348,12 @@ impl RawClient {
                 unless,
             };
             let nodes = route.nodes();
-            let at = replica.load(Relaxed) % nodes.len();
+            let mut turns = (replica.load(Relaxed)..)
+                .take(nodes.len())
+                .map(|it| it % nodes.len());
+            let Some(at) = turns.find(|at| !skipped.contains(&nodes[*at])) else {
+                return Ok(undecodable.expect("no node is skipped before"));
+            };
             let alive = Arc::default();
             let call = Call::Recent(asked);
             let mut call = route.call(sessions.epoch, nodes[at], call, Some(Arc::clone(&alive)));
@@ -340,6 +374,10 @@ impl RawClient {
                 replica.store(at, Relaxed);
             }
             match response.map(|response| response.answer) {
+                Some(ClientAnswer::Read { response, .. }) if self.is_unknown_query(&response) => {
+                    undecodable = Some(response);
+                    skipped.push(nodes[at]);
+                }
                 Some(ClientAnswer::Read { index, response }) => {
                     if sessions.is_first(index) {
                         Box::pin(route.learn_key()).await;
@@ -349,7 +387,7 @@ impl RawClient {
                 Some(ClientAnswer::Refused(why)) if sessions.epoch == route.epoch() => {
                     return Err(RequestError::Refused(why));
                 }
-                Some(ClientAnswer::Busy) if unless.is_some() => {
+                Some(ClientAnswer::Busy) if waits => {
                     until = runtime.now() + wait + self.timeout;
                     timeouts = 0;
                 }
@@ -357,6 +395,10 @@ impl RawClient {
                     failures += 1;
                     if failures >= nodes.len() {
                         route.refresh();
+                    }
+                    // A watch that has had an answer waits for the node that knows its query.
+                    if undecodable.is_some() && !waits {
+                        skipped.push(nodes[at]);
                     }
                     replica.store(at + 1, Relaxed);
                     runtime.sleep(PAUSE).await;
@@ -394,6 +436,14 @@ impl RawClient {
         sessions.seen.fetch_max(reply.index.0, Relaxed);
         Ok(reply.response)
     }
+}
+
+/// Returns whether a watch would get this error again.
+const fn ends_watch(error: &RequestError) -> bool {
+    matches!(
+        error,
+        RequestError::Refused(_) | RequestError::Overloaded(_) | RequestError::Stopped(_)
+    )
 }
 
 /// Refuses a query that is too long. The limit of commands depends on the server.

@@ -9,13 +9,14 @@ use bytes::Bytes;
 use futures::{Stream, StreamExt as _, stream};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use synod_core::{ReadLevel, SessionToken};
+use synod_core::{LogIndex, ReadLevel, SessionToken};
 
-use super::{RawClient, ordered};
+use super::{RawClient, feed, ordered};
 use crate::api::Api;
 use crate::encoding;
 use crate::error::RequestError;
 use crate::failure::as_text;
+use crate::feed::{Applied, FeedError, typed as typed_feed};
 
 /// A client of a replicated service. It finds the leader and retries until its time-out, 10 s by default.
 ///
@@ -172,8 +173,8 @@ impl<S: Api> Client<S> {
     /// Returns the answer to a query, and then each answer that differs from the one before.
     ///
     /// The stream follows failovers and never returns to an earlier state. It skips answers that change again before
-    /// the caller asks for the next, so a slow caller costs no memory. While commands are applied, the server evaluates
-    /// the query up to 100 times a second.
+    /// the caller asks for the next, so a slow caller costs no memory. Equal watches share their evaluation, and all
+    /// watches get a bounded share of a node's time. With many different ones, declare [topics](crate::watch).
     ///
     /// After [`RequestError::Unavailable`] and [`RequestError::ClusterReplaced`], the stream
     /// continues with the current answer. A query that fails in the state machine yields its error,
@@ -193,6 +194,19 @@ impl<S: Api> Client<S> {
         answers.map(decode)
     }
 
+    /// Returns the applied commands from the entry `from` on, as [`Server::feed`](crate::Server::feed)
+    /// does. It needs the right to read, and counts as a watch.
+    ///
+    /// The stream follows failovers without a gap or a repeat. It fetches up to 256 KiB at a time, so a
+    /// slow caller costs the servers no memory.
+    pub fn feed(
+        &self,
+        from: LogIndex,
+    ) -> impl Stream<Item = Result<Applied<S::Command, S::Response>, FeedError>> + Send + Unpin + use<S>
+    {
+        typed_feed::<S>(feed::read(self.raw.clone(), from))
+    }
+
     /// Returns a token for all that this client has seen. With it, another client sees the same at [`ReadLevel::Session`].
     #[must_use]
     pub fn token(&self) -> SessionToken {
@@ -207,7 +221,7 @@ impl<S: Api> Client<S> {
 }
 
 pub(super) fn decode_response<T: DeserializeOwned>(response: &[u8]) -> Result<T, RequestError> {
-    encoding::decode_result(response).map_err(|error| RequestError::ResultLost(error.to_string()))
+    encoding::decode_for_client(response).map_err(RequestError::ResultLost)
 }
 
 pub(super) fn encode(request: &(impl Serialize + ?Sized)) -> Result<Bytes, RequestError> {
@@ -215,11 +229,12 @@ pub(super) fn encode(request: &(impl Serialize + ?Sized)) -> Result<Bytes, Reque
 }
 
 fn decode<T: DeserializeOwned>(result: Result<Bytes, RequestError>) -> Result<T, RequestError> {
-    encoding::decode_result(&result?).map_err(|error| RequestError::Refused(as_text(error)))
+    encoding::decode_for_client(&result?).map_err(|error| RequestError::Refused(as_text(error)))
 }
 
 impl<S> From<RawClient> for Client<S> {
-    fn from(raw: RawClient) -> Self {
+    fn from(mut raw: RawClient) -> Self {
+        raw.is_typed = true;
         Self {
             raw,
             state: PhantomData,

@@ -187,7 +187,9 @@ impl<'a, F: Future<Output = Answered<'a>>> OpenCalls<'a, F> {
             let Some(query) = read.call.query() else {
                 continue;
             };
-            let runs = queries().has_begun(query, read.arrived);
+            // A watch shares an evaluation that has begun earlier.
+            let since = Some(read.arrived).filter(|_| !is_watch(&read.call));
+            let runs = queries().has_begun(query, since);
             read.has_begun |= runs;
             let leaves = || redirects_for_queries(endpoint, &read.call) || read.is_stuck(endpoint);
             if is_saturated && !read.has_begun && leaves() {
@@ -242,8 +244,11 @@ pub(super) fn redirects_for_queries(endpoint: &Endpoint, call: &Call) -> bool {
 /// leader twice, because each response of the other nodes names that leader.
 pub(super) fn redirects_for_freeze(endpoint: &Endpoint, call: &Call) -> bool {
     // A watch waits anyway. Each further node would begin its wait again, until it times out.
-    let is_watch = matches!(call, Call::Recent(query) if query.unless.is_some());
-    !is_watch && may_leave(endpoint, call, 2)
+    !is_watch(call) && may_leave(endpoint, call, 2)
+}
+
+const fn is_watch(call: &Call) -> bool {
+    matches!(call, Call::Recent(query) if query.unless.is_some())
 }
 
 /// Returns whether there is another node to try. A request that has tried all nodes in so many

@@ -5,10 +5,11 @@ use std::sync::OnceLock;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
+use futures::stream::BoxStream;
 use futures::{FutureExt as _, StreamExt as _};
 use synod_core::NodeId;
 use synod_core::client::{ClientAnswer, ClientCall, ClientResponse};
-use synod_core::{Clock as _, LogIndex, ReadLevel, Status};
+use synod_core::{Clock as _, ReadLevel, Status};
 use synod_node::{Handle, NodeError, ReadResponse};
 use synod_time::timeout;
 
@@ -21,9 +22,6 @@ use crate::runtime::{Runtime, lock};
 use crate::wire::{
     Call, LONG_POLL, RecentQuery, Request, Response, STILL_RUNNING, digest, long_command,
 };
-
-/// The shortest time between two evaluations of a watched query whose answer stays the same.
-const WATCH_PAUSE: Duration = Duration::from_millis(10);
 
 /// The time after the end of a link in which a node expects the election of another leader.
 const ELECTION: Duration = Duration::from_millis(100);
@@ -289,77 +287,55 @@ impl Endpoint {
         }
     }
 
-    /// Returns the first answer that is new to the client, `Busy` if there is none, or `NotLeader` if the client should
-    /// ask another node.
+    /// Answers a query with bounded staleness, or the long poll of a watch. After `NotLeader`, the
+    /// client asks another node.
     async fn read_recent(&self, asked: RecentQuery) -> ClientAnswer {
         let engine = &self.gate.engine;
-        let before = engine.isolations();
+        let isolations = Some(engine.isolations());
         if engine.is_isolated() || !self.gate.begin().await {
             return ClientAnswer::NotLeader;
         }
-        let until = self.runtime.now() + LONG_POLL;
         // Subscribe before the first read, so that no change falls between the two.
-        let mut changes = self.gate.changes(&asked.query);
-        loop {
-            // The index of a view's answer may be beyond the state that the view has read.
-            let applied = lock(&self.gate.engine.queries).committed;
-            if !self.is_unchanged(&asked, applied).await {
-                // A linearizable read sees all that the client has seen on other nodes.
-                let staleness = (applied >= asked.seen).then_some(asked.max_staleness);
-                let staleness = staleness.unwrap_or(Duration::ZERO);
-                let read = self.node.read_within(asked.query.clone(), staleness);
-                let Ok(ReadResponse { response, index }) = read.await else {
-                    return ClientAnswer::NotLeader;
-                };
-                if engine.is_unchecked() || engine.is_isolated() || engine.isolations() != before {
-                    return ClientAnswer::NotLeader;
-                }
-                if asked.unless.is_none_or(|known| known != digest(&response)) {
-                    return ClientAnswer::Read { index, response };
-                }
-            }
+        let answer = match (asked.unless, self.gate.changes(&asked.query)) {
+            (Some(unless), None) => self.poll_watch(&asked, unless).await,
+            (_, changes) => self.read_changed(&asked, changes).await,
+        };
+        if self.needs_review(isolations) {
+            return ClientAnswer::NotLeader;
+        }
+        answer
+    }
 
-            let rest = || until.since(self.runtime.now());
-            let may_differ = if let Some(changes) = &mut changes {
-                timeout(&self.runtime, rest(), changes.next()).await == Ok(Some(()))
+    /// Returns the first answer that is new to the client, or `Busy` if `changes` brings none.
+    async fn read_changed(
+        &self,
+        asked: &RecentQuery,
+        mut changes: Option<BoxStream<'static, ()>>,
+    ) -> ClientAnswer {
+        let until = self.runtime.now() + LONG_POLL;
+        loop {
+            // A linearizable read sees all that the client has seen on other nodes.
+            let has_seen = lock(&self.gate.engine.queries).committed >= asked.seen;
+            let staleness = if has_seen {
+                asked.max_staleness
             } else {
-                let mut seen = applied;
-                loop {
-                    self.runtime.sleep(WATCH_PAUSE).await;
-                    let has_applied = self.applies_after(seen, rest()).await;
-                    seen = lock(&engine.queries).committed;
-                    if !has_applied || !self.stands_since(&asked, applied) {
-                        break has_applied;
-                    }
-                }
+                Duration::ZERO
             };
-            if !may_differ {
+            let read = self.node.read_within(asked.query.clone(), staleness);
+            let Ok(ReadResponse { response, index }) = read.await else {
+                return ClientAnswer::NotLeader;
+            };
+            let Some(changes) = changes
+                .as_mut()
+                .filter(|_| asked.unless == Some(digest(&response)))
+            else {
+                return ClientAnswer::Read { index, response };
+            };
+            let rest = until.since(self.runtime.now());
+            if timeout(&self.runtime, rest, changes.next()).await != Ok(Some(())) {
                 return ClientAnswer::Busy;
             }
         }
-    }
-
-    /// Returns whether a watch has the answer of a slow query that still stands at `index`, and that
-    /// is the last entry of the cluster. Each long poll would otherwise run the query again.
-    async fn is_unchanged(&self, asked: &RecentQuery, index: LogIndex) -> bool {
-        let known = asked.unless.map(|it| (digest(&asked.query), it));
-        let stands = |&(query, answer, seen): &(u64, u64, LogIndex)| {
-            known == Some((query, answer)) && (seen == index || self.stands_since(asked, seen))
-        };
-        let is_known = lock(&self.gate.engine.queries).answered.iter().any(stands);
-        is_known && self.node.read_index(ReadLevel::Linearizable).await == Ok(index)
-    }
-
-    /// Returns whether a query is for the application, which has had no command since `index`. The
-    /// ticks of the built-in services alone are ten entries a second.
-    fn stands_since(&self, asked: &RecentQuery, index: LogIndex) -> bool {
-        let Gate { rules, engine, .. } = &self.gate;
-        rules.is_typed() && rules.addressed(&asked.query).is_none() && engine.answers_as_at(index)
-    }
-
-    async fn applies_after(&self, index: LogIndex, within: Duration) -> bool {
-        let has_applied = |status: &Status| status.applied > index;
-        !within.is_zero() && self.node.wait_for_status(has_applied, within).await.is_ok()
     }
 }
 

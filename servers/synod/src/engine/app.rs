@@ -1,5 +1,6 @@
 //! The three kinds of states behind one trait over bytes.
 
+use std::any::Any;
 use std::io::Read as _;
 
 use bytes::Bytes;
@@ -22,7 +23,7 @@ type Warn = Box<dyn FnOnce(String) + Send>;
 pub(super) type RawView = Box<dyn FnMut(&Bytes) -> Bytes + Send>;
 
 /// The state of an application. [`Durable`] describes the methods.
-pub(crate) trait App: Send {
+pub(crate) trait App: Any + Send {
     /// Returns the version of the release.
     fn version(&self) -> u32 {
         0
@@ -92,7 +93,7 @@ pub(crate) struct Raw<M>(pub(crate) M, pub(crate) Vec<fn(&mut M)>);
 /// A state in a database.
 pub(crate) struct OnDisk<D>(pub(crate) D);
 
-impl<M: StateMachine + Send> App for Raw<M> {
+impl<M: StateMachine + Send + 'static> App for Raw<M> {
     fn version(&self) -> u32 {
         self.1.len() as u32
     }

@@ -141,7 +141,8 @@ impl Engine {
         let data = data.ok_or("its state machine has no `comparable_bytes`")?;
         let mut front = BytesMut::new();
         self.shared.version().encode(&mut front);
-        for (due, name, _) in self.shared.lock().records.timers() {
+        let records = &self.shared.lock().records;
+        for (due, name, _) in records.timers().chain(records.leases()) {
             (due, name.len() as u64).encode(&mut front);
             front.extend_from_slice(name);
         }

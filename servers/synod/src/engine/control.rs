@@ -43,6 +43,8 @@ pub(crate) enum Control {
     Restored(Restore),
     /// Lets the next comparison read all data, also of a state that has a quick digest.
     ReadAll,
+    /// Raises the served time of the leases to this number of ms.
+    Tick(u64),
 }
 
 /// The transfer of a state from a donor to a receiver.
@@ -87,6 +89,7 @@ synod_core::codec! {
         7 => CompareWithout(spared),
         8 => Restored(restore),
         9 => ReadAll,
+        10 => Tick(served),
     };
 }
 
@@ -110,6 +113,7 @@ mod tests {
             (Control::Repair(transfer), 4, &numbers),
             (Control::Checkpoint(Verification::default(), 0), 5, &[0; 25]),
             (Control::CompareWithout(NodeId(1)), 7, &numbers[..8]),
+            (Control::Tick(1), 10, &numbers[..8]),
             (
                 Control::Restored(Restore { key: 1, unix_ms: 2 }),
                 8,

@@ -75,7 +75,6 @@ impl Hosted {
     pub(super) fn replace(&mut self, shared: &Shared, records: &mut Records) -> Result<()> {
         *self = Self::load(shared, records)?;
         self.store_anew();
-        shared.own_change.store(u64::MAX, Relaxed);
         Ok(())
     }
 
@@ -152,13 +151,11 @@ impl Hosted {
     pub(super) fn commit(
         &mut self,
         shared: &Shared,
-        through: LogIndex,
         changes: &mut BTreeMap<Vec<u8>, Option<Bytes>>,
     ) -> Result<()> {
         if !std::mem::take(&mut self.has_changed) {
             return Ok(());
         }
-        shared.own_change.fetch_min(through.0, Relaxed);
         let services = lock(&shared.services);
         publish(shared, &services);
         let Some(unstored) = &mut self.unstored else {

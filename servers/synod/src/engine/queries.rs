@@ -1,21 +1,22 @@
 //! The queries that a node is running, on the thread of `apply` or on views.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use synod_core::LogIndex;
+use synod_core::{Encode as _, LogIndex};
 use synod_node::ReadResponse;
 
 use super::app::RawView;
+use super::feed_page::FeedPage;
 use super::hosted;
 use super::shared::{News, Queries, Shared};
+use super::watches::{ANY_ENTRY, OWN_COMMAND};
 use crate::encoding::describe;
 use crate::runtime::lock;
-use crate::wire::{KeepAlive, SLOW_QUERY, digest};
-
-/// The most answers of slow queries whose digests a node keeps for watches.
-const REMEMBERED: usize = 256;
+use crate::watch;
+use crate::wire::{KeepAlive, SLOW_QUERY};
 
 /// The least time between two warnings of slow queries.
 const WARNING_PAUSE: Duration = Duration::from_secs(60);
@@ -25,9 +26,9 @@ pub(crate) type View = Box<dyn FnMut(&Bytes) -> ReadResponse + Send>;
 
 impl Queries {
     /// Returns whether `query` is running, and has begun at `since` or later.
-    pub(crate) fn has_begun(&self, query: &Bytes, since: Instant) -> bool {
+    pub(crate) fn has_begun(&self, query: &Bytes, since: Option<Instant>) -> bool {
         let mut running = self.running.iter().flatten();
-        running.any(|(it, began)| it == query && *began >= since)
+        running.any(|(it, began)| it == query && Some(*began) >= since)
     }
 
     /// Returns whether slow queries occupy all views, or else the thread of `apply`.
@@ -64,8 +65,7 @@ pub(super) fn start(shared: &Arc<Shared>, views: Vec<RawView>, stored: LogIndex)
     let track = |(slot, mut view): (usize, RawView)| -> View {
         let shared = Arc::clone(shared);
         Box::new(move |query| {
-            let ask = || hosted::query(&shared, query).unwrap_or_else(|| view(query));
-            let response = run(&shared, slot, query, ask);
+            let response = run(&shared, slot, (query, true), || view(query));
             // Read afterwards: a session token must cover all that the view may have seen.
             let index = lock(&shared.queries).committing;
             ReadResponse { response, index }
@@ -74,24 +74,53 @@ pub(super) fn start(shared: &Arc<Shared>, views: Vec<RawView>, stored: LogIndex)
     views.into_iter().enumerate().map(track).collect()
 }
 
-/// Runs a query in a slot, and warns if it has held up commands.
-pub(super) fn run(on: &Shared, slot: usize, query: &Bytes, ask: impl FnOnce() -> Bytes) -> Bytes {
-    let began = Instant::now();
-    let seen = {
-        let mut queries = lock(&on.queries);
-        queries.running[slot] = Some((query.clone(), began));
-        queries.committed
+/// Answers a query of a typed state that is not for its application.
+fn answer_own(on: &Shared, query: &Bytes) -> Option<Bytes> {
+    let Some(from) = FeedPage::start(query) else {
+        return hosted::query(on, query).inspect(|_| watch::depend_on_key(ANY_ENTRY));
     };
-    let answer = ask();
+    watch::depend_on_key(OWN_COMMAND);
+    let page = match on.keeps_feed.load(Relaxed) {
+        true => FeedPage::read(&on.lock().records, from),
+        false => FeedPage::Off,
+    };
+    Some(page.to_bytes())
+}
+
+/// Runs a query in a slot, and warns if it has held up commands.
+pub(super) fn run(
+    on: &Shared,
+    slot: usize,
+    (query, is_typed): (&Bytes, bool),
+    ask_application: impl FnOnce() -> Bytes,
+) -> Bytes {
+    let watch = on
+        .is_watched()
+        .then(|| on.watches().evaluation_of(query))
+        .flatten();
+    let began = Instant::now();
+    lock(&on.queries).running[slot] = Some((query.clone(), began));
+    let ask = || {
+        is_typed
+            .then(|| answer_own(on, query))
+            .flatten()
+            .unwrap_or_else(ask_application)
+    };
+    let mut keys = Vec::new();
+    let answer = match watch {
+        Some(_) => watch::reading(&mut keys, ask),
+        None => ask(),
+    };
     let took = began.elapsed();
-    // Hash before the lock, which each commit needs.
-    let slow = (took >= SLOW_QUERY).then(|| (digest(query), digest(&answer), seen));
+    if let Some(id) = watch {
+        // A state over bytes may also change at the end of a batch.
+        let default = if is_typed { OWN_COMMAND } else { ANY_ENTRY };
+        on.watches().on_query(id, keys, default, took);
+    }
 
     let mut queries = lock(&on.queries);
     queries.running[slot] = None;
-    if let Some(digests) = slow {
-        queries.answered.insert(0, digests);
-        queries.answered.truncate(REMEMBERED);
+    if took >= SLOW_QUERY {
         queries.last_slow = Some(Instant::now());
         let is_old = |warning: Instant| warning.elapsed() >= WARNING_PAUSE;
         if !queries.has_views && queries.last_warning.is_none_or(is_old) {

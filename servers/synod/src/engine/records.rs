@@ -12,6 +12,8 @@
 //! | `l` | none: this state began without the origin of the cluster |
 //! | `t`, name | the time of a timer |
 //! | `d`, time, name | the command of that timer |
+//! | `T`, name; `D`, time, name | the same for a lease, with its served time: see `timers.rs` |
+//! | `K` | the served time |
 //! | `f`, index | a command and its response in the feed |
 //! | `F` | the index after which the feed is complete, and its size |
 //! | `m`, node | none: the node was last found in the minority |
@@ -116,31 +118,6 @@ impl Records {
             .is_some_and(|(own, cluster)| how(own, cluster))
     }
 
-    /// Replaces or removes a timer.
-    pub(super) fn set_timer(&mut self, name: &[u8], timer: Option<(u64, Bytes)>) {
-        let by_name = [b"t", name].concat();
-        if let Some(due) = self.get(&by_name) {
-            self.set(key(b'd', due, name), None);
-        }
-        self.set(by_name, timer.as_ref().map(|(due, _)| due.to_bytes()));
-        if let Some((due, command)) = timer {
-            self.set(key(b'd', due, name), Some(command));
-        }
-    }
-
-    /// Returns the time, the name and the command of each timer, the earliest first.
-    pub(crate) fn timers(&self) -> impl Iterator<Item = (u64, &[u8], &Bytes)> {
-        self.numbered(b'd', 0)
-    }
-
-    /// Removes the earliest timer if it is due, and returns its command.
-    pub(super) fn take_timer(&mut self, unix_ms: u64) -> Option<Bytes> {
-        let (_, name, command) = self.timers().next().filter(|(due, ..)| *due <= unix_ms)?;
-        let (name, command) = (name.to_vec(), command.clone());
-        self.set_timer(&name, None);
-        Some(command)
-    }
-
     /// Begins a feed that will have all commands after `index`.
     pub(super) fn begin_feed(&mut self, index: LogIndex) {
         self.set(b"F".into(), Some((index, 0_u64).to_bytes()));
@@ -205,7 +182,11 @@ impl Records {
         self.set(b"r".into(), verdict.map(|index| index.to_bytes()));
     }
 
-    fn numbered(&self, kind: u8, from: u64) -> impl Iterator<Item = (u64, &[u8], &Bytes)> {
+    pub(super) fn numbered(
+        &self,
+        kind: u8,
+        from: u64,
+    ) -> impl Iterator<Item = (u64, &[u8], &Bytes)> {
         let range = self.all.range(key(kind, from, b"")..vec![kind + 1]);
         range.filter_map(|(key, value)| {
             let (number, rest) = key[1..].split_first_chunk()?;
@@ -213,11 +194,11 @@ impl Records {
         })
     }
 
-    fn get<T: Decode>(&self, key: &[u8]) -> Option<T> {
+    pub(super) fn get<T: Decode>(&self, key: &[u8]) -> Option<T> {
         T::decode_all(self.all.get(key)?.clone()).ok()
     }
 
-    fn set(&mut self, key: Vec<u8>, value: Option<Bytes>) {
+    pub(super) fn set(&mut self, key: Vec<u8>, value: Option<Bytes>) {
         let has_changed = match value {
             Some(value) => self.all.insert(key.clone(), value.clone()) != Some(value),
             None => self.all.remove(&key).is_some(),

@@ -15,6 +15,7 @@ use super::control::{Control, Transfer};
 use super::database::Database;
 use super::origin::Origin;
 use super::records::Records;
+use super::watches::Watches;
 use crate::builtin::Services;
 use crate::durable;
 use crate::runtime::lock;
@@ -33,8 +34,10 @@ pub(crate) struct Shared {
     pub(super) clock: AtomicU64,
     /// The last entry that has run a command or an upgrade, or else the one that a database had stored.
     pub(super) changed: AtomicU64,
-    /// The last entry that has run a command or an upgrade of the application, or replaced its state.
-    pub(super) own_change: AtomicU64,
+    pub(super) keeps_feed: AtomicBool,
+    watches: Mutex<Watches>,
+    /// Whether there are any. Each command asks.
+    is_watched: AtomicBool,
     /// Whether this node has not yet caught up since its start, and checked its replay.
     pub(super) is_replaying: AtomicBool,
     pub(super) is_isolated: AtomicBool,
@@ -142,9 +145,7 @@ pub(crate) struct Queries {
     /// The end of the last batch. A query that begins now sees at least this entry.
     pub(crate) committed: LogIndex,
     /// The end of the batch whose commit has begun last. No view has seen a later entry.
-    pub(super) committing: LogIndex,
-    /// The digests of slow queries and of their answers, each with `committed` at its start.
-    pub(crate) answered: Vec<(u64, u64, LogIndex)>,
+    pub(crate) committing: LogIndex,
     /// The end of the last slow query.
     pub(crate) last_slow: Option<Instant>,
     pub(super) last_warning: Option<Instant>,
@@ -166,6 +167,7 @@ pub(crate) type Part = Option<Bytes>;
 pub(crate) struct Intake {
     pub(crate) transfer: Transfer,
     pub(crate) received: u64,
+    pub(crate) received_bytes: u64,
     pub(crate) queue: SyncSender<Part>,
 }
 
@@ -238,9 +240,25 @@ impl Shared {
         LogIndex(self.changed.load(Relaxed))
     }
 
-    /// Returns whether a typed application still gives the answers that it gave at `index`.
-    pub(crate) fn answers_as_at(&self, index: LogIndex) -> bool {
-        self.own_change.load(Relaxed) <= index.0
+    pub(crate) fn watches(&self) -> MutexGuard<'_, Watches> {
+        lock(&self.watches)
+    }
+
+    pub(crate) fn is_watched(&self) -> bool {
+        self.is_watched.load(Relaxed)
+    }
+
+    /// Adds or removes watches.
+    pub(crate) fn watch<T>(&self, change: impl FnOnce(&mut Watches) -> T) -> T {
+        let mut watches = self.watches();
+        let result = change(&mut watches);
+        let is_watched = !watches.is_empty();
+        let is_news = self.is_watched.swap(is_watched, Relaxed) != is_watched;
+        drop(watches);
+        if is_news {
+            self.change(|_| {});
+        }
+        result
     }
 
     /// Returns whether the state may have changed since the last comparison.

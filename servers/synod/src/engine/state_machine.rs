@@ -6,7 +6,7 @@ use synod_core::{Chunks, Decode as _, Encode as _, LogIndex, StateMachine, State
 
 use super::freezes::Freeze;
 use super::panics::flatten;
-use super::{Batch, Engine, hosted, markers, queries, stored};
+use super::{Batch, Engine, markers, queries, stored};
 use crate::durable::Result;
 use crate::encoding::failure;
 use crate::runtime::lock;
@@ -27,13 +27,8 @@ impl StateMachine for Engine {
     }
 
     fn query(&self, query: &Bytes) -> Bytes {
-        let hosted = || {
-            self.app
-                .is_typed()
-                .then(|| hosted::query(&self.shared, query))?
-        };
-        let ask = || hosted().unwrap_or_else(|| self.app.query(query));
-        let run = |()| queries::run(&self.shared, 0, query, ask);
+        let asked = (query, self.app.is_typed());
+        let run = |()| queries::run(&self.shared, 0, asked, || self.app.query(query));
         self.check_whole().map_or_else(failure, run)
     }
 

@@ -33,7 +33,12 @@ const FORMATS: RangeInclusive<u8> = 1..=2;
 const MARKERS: u8 = 3;
 
 fn format(records: &Records) -> u8 {
-    records.format_2_since().map_or(1, |_| 2)
+    let has_leases = records.leases().next().is_some();
+    if has_leases || records.format_2_since().is_some() {
+        2
+    } else {
+        1
+    }
 }
 
 /// Returns the start of a snapshot, with the checkpoint of the services.
@@ -208,11 +213,36 @@ mod tests {
         (0..text.len()).step_by(2).map(byte).collect()
     }
 
+    fn timer(is_lease: bool) -> crate::api::Timer {
+        crate::api::Timer {
+            due: 9,
+            command: "T".into(),
+            is_lease,
+        }
+    }
+
+    #[test]
+    fn a_lease_has_format_2_and_ignores_the_time_of_the_cluster() {
+        let mut records = Records::default();
+        records.set_timer(b"n", Some(&timer(true)), 8);
+        records.tick(500);
+        let bytes = records
+            .all
+            .iter()
+            .map(|(key, value)| [key, &value[..]].concat());
+        let golden = "44 00000000000001f5 6e 54  4b f401000000000000  54 6e f501000000000000";
+        assert_eq!(Vec::from_iter(bytes).concat(), unhex(golden));
+        assert_eq!((format(&records), records.take_timer(u64::MAX)), (2, None));
+        records.tick(501);
+        records.tick(0);
+        assert_eq!(records.take_timer(0), Some("T".into()));
+    }
+
     /// Returns a version, a timer, an item of the feed, and a session with a response.
     fn sample() -> (Records, SessionTable) {
         let mut records = Records::default();
         records.set_version(3);
-        records.set_timer(b"n", Some((9, "T".into())));
+        records.set_timer(b"n", Some(&timer(false)), 0);
         records.feed(LogIndex(5), "I".into(), 1000);
         let mut sessions = SessionTable::new(SessionLimits::default());
         sessions.admit(LogIndex(4), SessionCommand::Open { nonce: 6, time: 8 });

@@ -11,8 +11,8 @@ use synod_node::{SnapshotError, compact_retained};
 use synod_time::timeout;
 
 use super::event::{Event, Observer};
-use crate::endpoint::{Endpoint, Unready};
-use crate::engine::{Control, News, State};
+use crate::endpoint::{Endpoint, Unready, evaluate_watches};
+use crate::engine::{Control, LONGEST_TICK, News, State};
 use crate::failure::LACKS_DATABASE;
 use crate::runtime::lock;
 use crate::verification::Verification;
@@ -43,6 +43,8 @@ pub(super) async fn run(endpoint: &Endpoint, observer: &Observer) {
         store_format(endpoint),
         leave_markers(endpoint, observer),
         fire_timers(endpoint),
+        tick_leases(endpoint),
+        evaluate_watches(endpoint),
         leave_bad_disk(endpoint),
         endpoint.operations.readiness.catch_up(&mut why),
     );
@@ -262,7 +264,7 @@ async fn raise_version(endpoint: &Endpoint) {
 async fn fire_timers(endpoint: &Endpoint) {
     let task = Task::start("timers", endpoint.node.node().0);
     let (gate, runtime) = (&endpoint.gate, &endpoint.runtime);
-    let earliest = |state: &mut State| Some(state.records.timers().next()?.0);
+    let earliest = |state: &mut State| state.records.next_timer_entry();
     while let Some(next) = gate.engine.wait(earliest).await {
         // Another server may have a faster clock.
         let now = endpoint.node.session_time().max(gate.engine.clock());
@@ -283,11 +285,7 @@ async fn fire_timers(endpoint: &Endpoint) {
             runtime.sleep(PAUSE).await;
             continue;
         }
-        let due = {
-            let state = gate.engine.lock();
-            let timers = state.records.timers().take(TIMERS);
-            timers.take_while(|(due, ..)| *due <= now).count()
-        };
+        let due = gate.engine.lock().records.due(now).take(TIMERS).count();
         let fired = try_join_all((0..due).map(|_| gate.propose(&Control::Timer))).await;
         task.attempted(runtime.now(), &fired);
         if fired.is_err() {
@@ -297,6 +295,31 @@ async fn fire_timers(endpoint: &Endpoint) {
         if earliest(&mut gate.engine.lock()).is_none_or(|due| due > now) {
             task.idle();
         }
+    }
+}
+
+/// Advances the served time while there are leases. Followers measure, too, so the first tick of
+/// each leader counts, and frequent elections stop no lease.
+async fn tick_leases(endpoint: &Endpoint) {
+    const TICK: Duration = Duration::from_millis(200);
+    let (gate, runtime) = (&endpoint.gate, &endpoint.runtime);
+    let read = |state: &mut State| {
+        let is_needed = state.records.leases().next().is_some() && !state.has_ended;
+        is_needed.then(|| state.records.served())
+    };
+    // A served time, and the instant from which the next tick counts.
+    let mut base = None;
+    while let Some(served) = gate.engine.wait(read).await {
+        let now = runtime.now();
+        base.take_if(|(known, _)| *known != served);
+        let (_, since) = *base.get_or_insert((served, now));
+        let next = served + now.since(since).min(LONGEST_TICK).as_millis() as u64;
+        let leads = endpoint.node.leader() == Some(endpoint.node.node());
+        // After a failure, the next tick makes up for this one.
+        if leads && next > served && gate.propose(&Control::Tick(next)).await.is_ok() {
+            base = Some((next, now));
+        }
+        runtime.sleep_until(now + TICK).await;
     }
 }
 

@@ -78,10 +78,13 @@ pub(super) async fn report(mut events: Events, observer: Observer) {
                 "gives out a backup up to entry {}",
                 index.0
             ))),
-            EventOrGap::Event(NodeEvent::Restored(meta)) => Some(Event::Notice(format!(
-                "has restored its state from a snapshot up to entry {}",
-                meta.index().0
-            ))),
+            // A marker has no state.
+            EventOrGap::Event(NodeEvent::Restored(meta)) if meta.size > 0 => {
+                Some(Event::Notice(format!(
+                    "has restored its state from a snapshot up to entry {}",
+                    meta.index().0
+                )))
+            }
             EventOrGap::Event(NodeEvent::SnapshotTransfer(transfer)) => {
                 Some(Event::SnapshotTransfer(transfer))
             }

@@ -170,11 +170,13 @@ fn accept(own: &Comparisons, transfer: &Transfer, number: u64, part: Part) -> Ou
         return Err(over());
     }
     if number == intake.received {
+        let bytes = part.as_ref().map_or(0, Bytes::len);
         intake.queue.try_send(part).map_err(|error| match error {
             TrySendError::Full(_) => ("the receiver hangs".into(), CHUNK_TIMEOUT.as_secs()),
             TrySendError::Disconnected(_) => over(),
         })?;
         intake.received += 1;
+        intake.received_bytes += bytes as u64;
     }
     Ok(intake.received)
 }

@@ -13,7 +13,7 @@ use futures::stream::{Stream, TryStreamExt as _, try_unfold};
 use synod_core::{Chunks, Clock as _, LogIndex, NodeId};
 use synod_monitor::Task;
 use synod_node::SnapshotError;
-use synod_time::Backoff;
+use synod_time::{Backoff, timeout};
 
 use super::application_tasks::{OTHER_BUILD, cover};
 use super::event::{Event, Observer};
@@ -33,6 +33,9 @@ const BLOCK: u64 = 1 << 20;
 
 /// The most parts that wait for the engine of the receiver.
 const QUEUE: usize = 64;
+
+/// The time between two reports of the progress.
+const PROGRESS: Duration = Duration::from_secs(10);
 
 /// The pauses between repairs. They grow, because a fault of the application may return at once.
 const PAUSES: Backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(600));
@@ -127,7 +130,7 @@ async fn repair(members: Members<'_>, observer: &Observer) -> Result<()> {
     let choice = (fresh_seed() as usize).checked_rem(donors.len());
     let donor = donors[choice.ok_or(OTHER_BUILD)?];
 
-    receive(members.endpoint, donor).await?;
+    receive(members.endpoint, donor, observer).await?;
     let donor = members.endpoint.label(donor);
     let text = format!("has replaced its state by that of node {donor}");
     observer(&Event::Warning(text));
@@ -140,8 +143,12 @@ async fn repair(members: Members<'_>, observer: &Observer) -> Result<()> {
 }
 
 /// Replaces the state of this node, and its snapshot.
-async fn receive(endpoint: &Endpoint, from: NodeId) -> Result<()> {
-    let engine = &endpoint.gate.engine;
+async fn receive(endpoint: &Endpoint, from: NodeId, observer: &Observer) -> Result<()> {
+    let (engine, runtime) = (&endpoint.gate.engine, &endpoint.runtime);
+    let has_marker = engine.database.is_lost();
+    let began = runtime.now();
+    let what = format!("the state of node {}", endpoint.label(from));
+    observer(&Event::Notice(format!("asks for {what}")));
     let transfer = Transfer {
         from,
         to: endpoint.node.node(),
@@ -152,6 +159,7 @@ async fn receive(endpoint: &Endpoint, from: NodeId) -> Result<()> {
     let intake = Arc::new(Mutex::new(Intake {
         transfer: transfer.clone(),
         received: 0,
+        received_bytes: 0,
         queue,
     }));
     engine.change(|state| {
@@ -163,7 +171,17 @@ async fn receive(endpoint: &Endpoint, from: NodeId) -> Result<()> {
     if engine.lock().comparisons.inbox.take().is_some() {
         return Err("no leader has committed the entry".into());
     }
-    let repaired = engine.wait(|state| state.comparisons.repaired.take()).await;
+    let repaired = loop {
+        let end = engine.wait(|state| state.comparisons.repaired.take());
+        if let Ok(repaired) = timeout(runtime, PROGRESS, end).await {
+            break repaired;
+        }
+        let megabytes = lock(&intake).received_bytes as f64 / 1e6;
+        let rate = megabytes / runtime.now().since(began).as_secs_f64();
+        observer(&Event::Notice(format!(
+            "receives {what}: {megabytes:.1} MB at {rate:.1} MB/s"
+        )));
+    };
     let incomplete = || {
         format!(
             "node {} has not sent all of its state",
@@ -173,6 +191,10 @@ async fn receive(endpoint: &Endpoint, from: NodeId) -> Result<()> {
     let index = repaired
         .ok_or("the node has stopped")?
         .ok_or_else(incomplete)?;
+    // No restart can bring a faulty state back from a marker.
+    if has_marker {
+        return Ok(());
+    }
     // The intake keeps this node out of comparisons, which would end its isolation.
     for attempt in 0.. {
         match cover(endpoint, index).await {

@@ -148,7 +148,7 @@ impl<S: OnTables> Durable for Tables<S> {
     }
 
     fn apply(&mut self, command: S::Command, cx: &mut Context<Self>) -> Result<Self::Response> {
-        let tx = self.transaction()?;
+        let (tx, timers) = (self.transaction()?, cx.step.timers.len());
         let response = S::apply(tx, command, cx);
         tx.check()?;
         let response = response.and_then(|it| Ok(check_timers(cx).map(|()| it)?));
@@ -156,7 +156,7 @@ impl<S: OnTables> Durable for Tables<S> {
             tx.keep();
         } else {
             tx.roll_back();
-            cx.step.timers.clear();
+            cx.step.timers.truncate(timers);
         }
         Ok(response)
     }

@@ -10,6 +10,7 @@ use fjall::Slice;
 use super::Error;
 use super::merge::{Merged, Row};
 use super::store::{Frozen, Writes};
+use crate::watch;
 
 /// All tables between two commands. The methods of [`Table`](super::Table) read it.
 ///
@@ -39,6 +40,7 @@ impl View {
     }
 
     pub(super) fn get(&self, key: &[u8]) -> Result<Option<Slice>, Error> {
+        watch::depend_on(key);
         match self.writes.get(key) {
             Some(written) => Ok(written.clone()),
             None => self.stored.get(key).map_err(|why| self.fail(why)),
@@ -49,6 +51,7 @@ impl View {
         &self,
         keys: Range<Vec<u8>>,
     ) -> impl DoubleEndedIterator<Item = Result<Row, Error>> {
+        watch::depend_on_range(&keys);
         let stored = self.stored.range(keys.clone());
         let stored = stored.map(|row| row.map_err(|why| self.fail(why)));
         Merged::new(stored, self.writes.range(keys))
@@ -74,6 +77,7 @@ impl Transaction {
     }
 
     pub(super) fn write(&mut self, key: Vec<u8>, value: Option<Slice>) {
+        watch::notify(&key);
         let earlier = self.view.writes.insert(key.clone(), value);
         self.undo.entry(key).or_insert(earlier);
     }

@@ -1,18 +1,25 @@
 //! The search for a history after which two nodes of an application differ.
 
+mod database;
 mod replay;
 mod simulation;
+mod step;
 
 use std::collections::{BinaryHeap, VecDeque};
 use std::fmt::Debug;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use synod_core::machine::Rng;
 use synod_sim::trace::Trace;
 
+use crate::api::Api;
+use crate::durable::{self, Durable};
 use crate::encoding::{decode, encode};
 use crate::replicated::Replicated;
-use replay::{Failure, Replay, SERDE, Step};
+use replay::{Failure, Replay, SERDE};
+use step::{Fault, Step};
 
 /// The time between two nodes that shows a clock of whole milliseconds.
 const BRIEF: Duration = Duration::from_millis(2);
@@ -25,6 +32,9 @@ const SHRINKING: Duration = Duration::from_secs(10);
 
 /// The histories of one call, as the most entries of the simulated log that each one covers.
 const LENGTHS: [usize; 12] = [10, 10, 20, 20, 20, 20, 40, 40, 40, 40, 80, 300];
+
+/// The commands before each of the faults of a database, in each of its histories.
+const COMMANDS_BEFORE_FAULT: [usize; 4] = [2, 4, 8, 16];
 
 /// Checks that all nodes agree on the state `S` after crashes, partitions, snapshots and upgrades.
 ///
@@ -91,7 +101,6 @@ where
 ///
 /// As [`check`].
 #[track_caller]
-#[allow(clippy::print_stderr, reason = "the output of a test")]
 pub fn check_with<S: Replicated<Command: Debug, Response: Debug>>(
     seed: u64,
     initial: impl Fn() -> S,
@@ -100,42 +109,140 @@ pub fn check_with<S: Replicated<Command: Debug, Response: Debug>>(
 ) {
     let log = simulation::restores_by_entry(seed);
     let rng = &mut Rng::new(seed);
-    let upgrade = |rng: &mut Rng| Step::Upgrade(rng.within(0, S::VERSION.into()) as u32);
     let histories = LENGTHS.map(|len| {
-        let mut steps = vec![upgrade(rng)];
-        // The longest pause of a history is between milliseconds and days.
-        let longest_ms: u64 = 1 << rng.within(4, 30);
+        let mut history = History::new::<S>(rng);
         for is_restored in log.iter().cycle().skip(rng.below(300) as usize).take(len) {
-            steps.extend(admit::<S>(&command(rng)));
+            history.add_command::<S>(&command(rng));
             // A later command may hide the effect of a snapshot, so add to those of the simulator.
-            steps.extend((rng.below(8) == 0 || *is_restored).then_some(Step::Restart));
-            steps.extend(query(rng).map(|it| Step::Query(encode(&it).expect("a valid query"))));
-            match rng.below(12) {
-                0 => steps.push(upgrade(rng)),
-                1..4 => steps.push(Step::Wait(rng.below(longest_ms))),
-                4..7 => steps.push(Step::Timer),
-                _ => {}
+            if rng.below(8) == 0 || *is_restored {
+                history.steps.push(Step::Fault(Fault::Restart, Vec::new()));
             }
+            query(rng).inspect(|it| history.add_query::<S>(it));
+            history.add_event::<S>(rng);
         }
-        steps
+        history.steps
     });
+    let replay = |steps: &[Step], restarts| replay::run(&initial, steps, restarts);
+    // Two faulty nodes may agree by chance, for example on the order of a small `HashSet`.
+    let thrice = histories.iter().cycle().take(3 * histories.len()).cloned();
+    search(seed, &replay, &Vec::from_iter(thrice), 32);
+}
+
+/// Runs [`check_with`] on a state in a database, such as tables.
+///
+/// `open` opens the database in a directory, or creates it if the directory is empty. Between the
+/// commands, one of the two nodes:
+///
+/// - opens its database again;
+/// - stops during a transaction, or during a restore;
+/// - restores a snapshot into a new database, over other data, or after a restore that broke off;
+/// - writes a snapshot only after it has committed further commands.
+///
+/// The nodes must agree on each response, digest and answer. Let `query` reach every table, because
+/// a digest may lack the same table as a snapshot. The call blocks for some seconds, so a state with
+/// an async driver needs `spawn_blocking`. It cuts no power, and so does not test a syncer.
+///
+/// # Panics
+///
+/// As [`check`], and at an error of the database.
+#[track_caller]
+pub fn check_durable<D: Durable<Command: Debug, Response: Debug>>(
+    seed: u64,
+    open: impl Fn(&Path) -> durable::Result<D>,
+    mut command: impl FnMut(&mut Rng) -> D::Command,
+    mut query: impl FnMut(&mut Rng) -> D::Query,
+) {
+    let rng = &mut Rng::new(seed);
+    let mut first_version = D::VERSION;
+    let histories = COMMANDS_BEFORE_FAULT.map(|commands| {
+        let mut history = History::new::<D>(rng);
+        for fault in Fault::OF_DATABASE {
+            for _ in 0..commands {
+                let command = command(rng);
+                first_version = first_version.min(D::since(&command).max(1));
+                history.add_command::<D>(&command);
+                history.add_event::<D>(rng);
+            }
+            let others = (0..8).filter_map(|_| admit::<D>(&command(rng))).collect();
+            history.steps.push(Step::Fault(fault, others));
+            (0..8).for_each(|_| history.add_query::<D>(&query(rng)));
+        }
+        history.steps
+    });
+    let setup = database::Setup {
+        open: &open,
+        first_version,
+    };
+    search(
+        seed,
+        &|steps, faults| setup.run(steps, faults),
+        &histories,
+        1,
+    );
+}
+
+/// A history while it is drawn.
+struct History {
+    steps: Vec<Step>,
+    /// The longest pause, between milliseconds and days.
+    longest_ms: u64,
+}
+
+impl History {
+    fn new<S: Api>(rng: &mut Rng) -> Self {
+        Self {
+            steps: vec![upgrade::<S>(rng)],
+            longest_ms: 1 << rng.within(4, 30),
+        }
+    }
+
+    fn add_command<S: Api<Command: Debug>>(&mut self, command: &S::Command) {
+        let step = admit::<S>(command).map(|bytes| Step::Command(bytes, format!("{command:?}")));
+        self.steps.extend(step);
+    }
+
+    fn add_query<S: Api>(&mut self, query: &S::Query) {
+        self.steps
+            .push(Step::Query(encode(query).expect("a valid query")));
+    }
+
+    /// Adds an upgrade, a pause, a timer, or nothing.
+    fn add_event<S: Api>(&mut self, rng: &mut Rng) {
+        match rng.below(12) {
+            0 => self.steps.push(upgrade::<S>(rng)),
+            1..4 => self.steps.push(Step::Wait(rng.below(self.longest_ms))),
+            4..7 => self.steps.push(Step::Timer),
+            _ => {}
+        }
+    }
+}
+
+fn upgrade<S: Api>(rng: &mut Rng) -> Step {
+    Step::Upgrade(rng.within(0, S::VERSION.into()) as u32)
+}
+
+/// Panics with the report of a failing history. Shrinking runs each candidate up to `repeats` times.
+#[track_caller]
+#[allow(clippy::print_stderr, reason = "the output of a test")]
+fn search(seed: u64, replay: Replay<'_>, histories: &[Vec<Step>], repeats: usize) {
     let is_command = |step: &Step| matches!(step, Step::Command(..));
     let has_commands = histories.iter().flatten().any(is_command);
     assert!(has_commands, "`validate` has refused all commands");
-    let replay = |steps: &[Step], restarts| replay::run(&initial, steps, restarts);
-    // Most faults show without the wait for the next second.
-    let prompt = find(&replay, histories[..4].to_vec(), BRIEF);
-    // Two faulty nodes may agree by chance, for example on the order of a small `HashSet`.
-    let thrice = histories.iter().cycle().take(3 * histories.len()).cloned();
-    if let Some(failure) = prompt.or_else(|| find(&replay, thrice, LONG)) {
-        let (report, trace) = shrink(&replay, failure).report(&replay);
+    // Most faults show in the first, short histories, without the wait for the next second.
+    let prompt = find(
+        replay,
+        histories[..4.min(histories.len() / 2)].to_vec(),
+        BRIEF,
+    );
+    if let Some(failure) = prompt.or_else(|| find(replay, histories.to_vec(), LONG)) {
+        let (report, trace) = shrink(replay, failure, repeats).report(replay);
         eprintln!("{}", Trace { seed, ..trace }.save_page());
         panic!("with seed {seed}, this history fails:\n{report}");
     }
 }
 
 /// Treats a command as the server that receives it does.
-fn admit<S: Replicated<Command: Debug>>(command: &S::Command) -> Option<Step> {
+fn admit<S: Api<Command: Debug>>(command: &S::Command) -> Option<Bytes> {
     S::validate(command).ok()?;
     let is_known = S::since(command) <= S::VERSION;
     assert!(is_known, "`since` of {command:?} is beyond `VERSION`");
@@ -145,7 +252,7 @@ fn admit<S: Replicated<Command: Debug>>(command: &S::Command) -> Option<Step> {
     let letters = |it: &S::Command| BinaryHeap::from_iter(format!("{it:?}").bytes());
     let is_intact = letters(command).into_sorted_vec() == letters(&copy).into_sorted_vec();
     assert!(is_intact, "{command:?} is applied as {copy:?}\n{SERDE}");
-    Some(Step::Command(bytes, format!("{command:?}")))
+    Some(bytes)
 }
 
 /// Returns the first failure. One node runs each history without restarts, and a second node runs
@@ -173,10 +280,10 @@ fn find(
 }
 
 /// Removes ever smaller runs of steps while the history still fails.
-fn shrink(replay: Replay<'_>, mut failure: Failure) -> Failure {
+fn shrink(replay: Replay<'_>, mut failure: Failure, repeats: usize) -> Failure {
     let deadline = Instant::now() + SHRINKING;
     // Two faulty nodes may agree by chance. A long history has more steps at which they can differ.
-    let repeated = |steps: Vec<Step>| vec![steps.clone(); (256 / steps.len()).clamp(1, 32)];
+    let repeated = |steps: Vec<Step>| vec![steps.clone(); (256 / steps.len()).clamp(1, repeats)];
     // Twice, because the next second may begin during one attempt.
     let is_prompt = (0..2).all(|_| find(replay, repeated(failure.steps.clone()), BRIEF).is_some());
     let delay = if is_prompt { BRIEF } else { LONG };

@@ -275,6 +275,10 @@ async fn a_client_follows_another_key_without_its_sessions_and_token() {
         assert_eq!(old.submit("n".into()).await, Ok(count));
     }
     let token = old.token();
+    let (commands, input) = futures::channel::mpsc::unbounded();
+    let mut results = old.submit_stream(input);
+    commands.unbounded_send("n".into()).unwrap();
+    assert_eq!(results.next().await, Some(Ok(10)));
     servers.remove(0).shutdown().await.unwrap();
 
     // Without a gap, the ids of sessions and the indexes repeat.
@@ -285,6 +289,8 @@ async fn a_client_follows_another_key_without_its_sessions_and_token() {
     let own = ReadLevel::Session(SessionToken::default());
     assert_eq!(old.query_at("n", own).await, Ok(1));
     assert!(old.token() < token);
+    commands.unbounded_send("n".into()).unwrap();
+    assert_says(results.next().await.unwrap(), "the cluster was restored");
     assert_eq!(old.submit("n".into()).await, Ok(2));
     assert_members(&admin, &[1], &[]).await;
 }

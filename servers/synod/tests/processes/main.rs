@@ -39,3 +39,4 @@ mod tables;
 mod tls;
 mod upgrades;
 mod verification;
+mod watches;

@@ -160,6 +160,11 @@ async fn a_client_has_only_the_rights_that_it_is_given() {
         expect(&["read"], refused(remote.query_within("a", PATIENCE).await));
         let watched = remote.watch("a").next().await.unwrap();
         expect(&["read"], refused(watched));
+        let fed = match remote.feed(synod::LogIndex::START).next().await.unwrap() {
+            Err(synod::FeedError::Request(error)) => Err(error),
+            _ => Ok(0),
+        };
+        expect(&["read"], refused(fed));
 
         let admin = client(&site, files).build_admin().unwrap();
         let leader = admin.leader().await.unwrap().node.0;

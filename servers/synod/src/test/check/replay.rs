@@ -12,17 +12,17 @@ use synod_core::session::{SessionCommand, SessionResponse};
 use synod_core::{Chunks, ClusterId, Decode as _, Encode as _, LogIndex, StateMachine as _};
 use synod_sim::trace::{Trace, What, Who};
 
+use super::step::Step;
 use crate::encoding::round_trip::Survey;
 use crate::encoding::{self, decode, decode_result, decode_state, describe, encode_answer};
 use crate::engine::{Control, Engine, Options, SESSION, stored::thaw};
 use crate::failure::is_reordered;
-use crate::{Replicated, Typed, durable::Result};
+use crate::{Api, Replicated, Typed, durable::Result};
 
 pub(super) const SERDE: &str = "hint: serde must read exactly what it writes; check its attributes";
 const PANIC: &str = "hint: return an error, or refuse the command in `validate`";
-const SKIP: &str = "hint: a snapshot loses a field that serde skips; fill it in `restored`";
-const ORDER: &str = "hint: the order of a `HashMap` or `HashSet` differs; use a `BTreeMap`";
-const CLOCK: &str = "hint: a clock, a random number or a global differs; use the `Context`";
+const ORDER: &str = "the order of a `HashMap` or `HashSet` differs; use a `BTreeMap`";
+const CLOCK: &str = "a clock, a random number or a global differs; use the `Context`";
 
 /// The time of the cluster at the start of a history, in January 2027.
 const START_MS: u64 = 1_800_000_000_000;
@@ -30,34 +30,18 @@ const START_MS: u64 = 1_800_000_000_000;
 /// The time from which timers never fire, a century later.
 const NEVER_MS: u64 = START_MS + 100 * 365 * 86_400_000;
 
-/// A step of a history. Its position, from 1 on, is its index in the log.
-#[derive(Clone)]
-pub(super) enum Step {
-    /// Applies a command, given as bytes and as text, unless it needs a later version of the cluster.
-    Command(Bytes, String),
-    Query(Bytes),
-    /// Raises the version of the cluster to this one.
-    Upgrade(u32),
-    /// Advances the time by these milliseconds.
-    Wait(u64),
-    /// Advances the time to the earliest timer, and fires it.
-    Timer,
-    /// Restores the present state from a snapshot, over the initial state.
-    Restart,
-}
-
-/// A function that runs a history on a new node, with or without its restarts.
+/// A function that runs a history on a new node, with or without its faults.
 pub(super) type Replay<'a> = &'a dyn Fn(&[Step], bool) -> Vec<Outcome>;
 
 /// The result of a step, or the text of its error or panic.
-type Outcome = std::result::Result<Seen, String>;
+pub(super) type Outcome = std::result::Result<Seen, String>;
 
 /// The response, answer or timer of a step, and the state after it, each with its digest.
 pub(super) struct Seen {
-    output: (u64, String),
-    state: (u64, Bytes),
+    pub(super) output: (u64, String),
+    pub(super) state: (u64, Bytes),
     /// The warning of a node about an undeclared set.
-    warning: Option<String>,
+    pub(super) warning: Option<String>,
 }
 
 thread_local! {
@@ -72,8 +56,8 @@ where
 {
     let start = || Engine::new(Box::new(Typed(initial())), ClusterId(0), Options::default());
     let mut engine = start().expect("a state in memory has no records to refuse");
-    let mut take = |index, step: &Step| {
-        if restarts && matches!(step, Step::Restart) {
+    let mut take = |index, step: &Step| -> Result<Seen> {
+        if restarts && matches!(step, Step::Fault(..)) {
             let snapshot = engine.snapshot()?;
             engine = start()?;
             engine.restore(snapshot)?;
@@ -99,14 +83,15 @@ where
             }),
         }
     };
-    let outcome = |(index, step)| quietly(|| take(LogIndex(index), step));
+    let with_hint = |error| format!("{error}\n{SERDE}").into();
+    let outcome = |(index, step)| quietly(|| take(LogIndex(index), step).map_err(with_hint));
     (1..).zip(steps).map(outcome).collect()
 }
 
 /// Gives the entries of a step to the engine, and returns the digest and the text of the output.
-fn apply<S>(engine: &mut Engine, index: LogIndex, step: &Step) -> Result<(u64, String)>
+pub(super) fn apply<S>(engine: &mut Engine, index: LogIndex, step: &Step) -> Result<(u64, String)>
 where
-    S: Replicated<Command: Debug, Response: Debug>,
+    S: Api<Command: Debug, Response: Debug>,
 {
     let now = START_MS.max(engine.session_table().map_or(0, |table| table.clock()));
     // An entry of the servers without a control only sets the time.
@@ -124,29 +109,57 @@ where
             SessionCommand::Plain(command.clone())
         }
         Step::Query(query) => {
-            let bytes = engine.query(query);
+            engine.end_batch(index)?;
+            let bytes = match engine.views.first_mut() {
+                Some(view) => view(query).response,
+                None => engine.query(query),
+            };
             let answer = || decode_result::<S::Answer>(&bytes);
-            return Ok((digest(answer)?, describe(&bytes)));
+            // The query of a database may fail, as at a table of a later version.
+            let may_fail = engine.shared.is_durable && !has_panicked();
+            return match answer() {
+                Err(why) if may_fail && encoding::is_failure(&bytes) => Ok((0, why.to_string())),
+                _ => Ok((digest(answer)?, describe(&bytes))),
+            };
         }
         &Step::Upgrade(common @ first) => own(now, Control::Upgrade { common, first }.to_bytes()),
         Step::Wait(ms) => own(now + ms, Bytes::new()),
-        Step::Timer => match engine.shared.lock().records.timers().next() {
-            Some((due @ ..NEVER_MS, _, command)) => {
-                let timer = || decode::<S::Command>(command).map(|it| (due, it));
-                let text = format!("{:?} at {} ms", timer()?.1, due - START_MS);
-                output = (digest(timer)?, text);
-                own(due, Control::Timer.to_bytes())
-            }
-            Some(_) | None => return Ok(output),
-        },
-        Step::Command(..) | Step::Restart => return Ok(output),
+        Step::Timer => {
+            let Some((due @ ..NEVER_MS, tick, command)) = next_timer(engine, now) else {
+                return Ok(output);
+            };
+            let timer = || decode::<S::Command>(&command).map(|it| (due, it));
+            let text = format!("{:?} at {} ms", timer()?.1, due - START_MS);
+            output = (digest(timer)?, text);
+            tick.map(|it| engine.apply(index, &own(now, it.to_bytes()).to_bytes()));
+            own(due, Control::Timer.to_bytes())
+        }
+        Step::Command(..) | Step::Fault(..) => return Ok(output),
     };
-    let response = SessionResponse::decode_all(engine.apply(index, &entry.to_bytes()))?;
-    if let SessionResponse::Plain(response) = response {
+    let response = engine.apply(index, &entry.to_bytes());
+    // After an error of the database there is no response, and the end of the batch has the cause.
+    if let Ok(SessionResponse::Plain(response)) = SessionResponse::decode_all(response) {
         let response = || decode_result::<S::Response>(&response);
         output = (digest(response)?, format!("{:?}", response()?));
     }
     Ok(output)
+}
+
+/// Returns the time of the next timer or lease, the tick that a lease needs, and the command.
+fn next_timer(engine: &Engine, now: u64) -> Option<(u64, Option<Control>, Bytes)> {
+    let records = &engine.shared.lock().records;
+    let lease = records.leases().next().map(|(due, _, command)| {
+        let time = now.saturating_add(due.saturating_sub(records.served()));
+        (time, Some(Control::Tick(due)), command.clone())
+    });
+    let timer = records
+        .timers()
+        .next()
+        .map(|(due, _, command)| (due, None, command.clone()));
+    lease
+        .into_iter()
+        .chain(timer)
+        .min_by_key(|(due, ..)| now.max(*due))
 }
 
 /// Hashes an output, whose sets need no declaration.
@@ -157,8 +170,12 @@ fn digest<T: Serialize + DeserializeOwned>(
     Ok(survey.settle(output, encoding::digest)?.0)
 }
 
+fn has_panicked() -> bool {
+    PANICKED.with_borrow(|text| text.as_ref().is_some_and(|it| !it.is_empty()))
+}
+
 /// Catches a panic without printing it, because shrinking repeats it hundreds of times.
-fn quietly(step: impl FnOnce() -> Result<Seen>) -> Outcome {
+pub(super) fn quietly(step: impl FnOnce() -> Result<Seen>) -> Outcome {
     static HOOK: std::sync::Once = std::sync::Once::new();
     HOOK.call_once(|| {
         let earlier = panic::take_hook();
@@ -173,7 +190,7 @@ fn quietly(step: impl FnOnce() -> Result<Seen>) -> Outcome {
     match result {
         Ok(Ok(seen)) => Ok(seen),
         // The engine turns the panic of a query into an error.
-        Ok(Err(error)) if panicked.is_empty() => Err(format!("{error}\n{SERDE}")),
+        Ok(Err(error)) if panicked.is_empty() => Err(error.to_string()),
         Ok(Err(_)) | Err(_) => Err(format!("the node {panicked}\n{PANIC}")),
     }
 }
@@ -201,14 +218,7 @@ impl Failure {
         trace.push(Who::Node(1), What::Name, "node with restarts");
         for (index, (step, (expected, actual))) in (1..).zip(self.steps.iter().zip(&self.outcomes))
         {
-            let step = match step {
-                Step::Command(_, command) => command.clone(),
-                Step::Query(query) => format!("query {}", describe(query)),
-                Step::Upgrade(version) => format!("the cluster has version {version}"),
-                Step::Wait(ms) => format!("{ms} ms pass"),
-                Step::Timer => "a timer fires".into(),
-                Step::Restart => "one node restarts from a snapshot".into(),
-            };
+            let step = step.to_string();
             let output = expected.as_ref().map_or("", |seen| &seen.output.1);
             text += format!("{index:4}. {step} -> {output}").trim_end_matches(" -> ");
             text += "\n";
@@ -237,12 +247,15 @@ impl Failure {
         let again = |_| digests(replay(&self.steps, false).last()?);
         let mut results = Vec::from_iter((0..64).map(again));
         results.dedup();
+        let of_fault = self.steps.iter().rev().find_map(|step| match step {
+            Step::Fault(fault, _) => Some(fault.event_and_hint().1),
+            _ => None,
+        });
         let hint = match BTreeSet::from_iter(&results).len() {
             kinds if kinds < results.len() => ORDER,
-            _ if self.steps.iter().any(|step| matches!(step, Step::Restart)) => SKIP,
-            _ => CLOCK,
+            _ => of_fault.unwrap_or(CLOCK),
         };
-        format!("{text}{what} is {expected} on one node, and {actual} on another\n{hint}")
+        format!("{text}{what} is {expected} on one node, and {actual} on another\nhint: {hint}")
     }
 }
 

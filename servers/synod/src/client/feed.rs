@@ -1,0 +1,81 @@
+//! The feed of a cluster, page by page.
+
+use bytes::Bytes;
+use futures::stream::{self, BoxStream, StreamExt as _};
+use synod_core::{Decode as _, Encode as _, LogIndex};
+
+use super::raw::{Caller, RawClient};
+use crate::engine::FeedPage;
+use crate::error::RequestError;
+use crate::feed::FeedError;
+use crate::wire::digest;
+
+type Items = Vec<(LogIndex, Bytes)>;
+
+struct Reader {
+    client: RawClient,
+    caller: Caller,
+    next: LogIndex,
+    /// The epoch of the cluster in which `next` counts, once that is known.
+    epoch: Option<u64>,
+}
+
+pub(super) fn read(
+    client: RawClient,
+    from: LogIndex,
+) -> BoxStream<'static, Result<(LogIndex, Bytes), FeedError>> {
+    let reader = Reader {
+        caller: client.caller(),
+        client,
+        next: from.max(LogIndex(1)),
+        epoch: None,
+    };
+    let next = |reader: Option<Reader>| async {
+        let mut reader = reader?;
+        Some(match reader.page().await {
+            Ok(items) => (Vec::from_iter(items.into_iter().map(Ok)), Some(reader)),
+            Err(error @ FeedError::Request(RequestError::Unavailable { .. })) => {
+                (vec![Err(error)], Some(reader))
+            }
+            Err(error) => (vec![Err(error)], None),
+        })
+    };
+    stream::unfold(Some(reader), next)
+        .flat_map(stream::iter)
+        .fuse()
+        .boxed()
+}
+
+impl Reader {
+    async fn page(&mut self) -> Result<Items, FeedError> {
+        let refusal = |why: &str| FeedError::Request(RequestError::Refused(why.into()));
+        // The first answer comes at once, and so tells the cluster.
+        let empty = self
+            .epoch
+            .map(|_| digest(&FeedPage::Items(Vec::new()).to_bytes()));
+        let asked = self
+            .client
+            .next_answer(FeedPage::query(self.next), empty, &mut self.caller);
+        let page = asked.await.map_err(FeedError::Request)?;
+        let epoch = self.client.route().epoch();
+        if *self.epoch.get_or_insert(epoch) != epoch {
+            return Err(refusal(
+                "the cluster was restored, and may lack earlier commands of this feed",
+            ));
+        }
+        match FeedPage::decode_all(page) {
+            Ok(FeedPage::Items(items)) => {
+                self.next = items.last().map_or(self.next, |(index, _)| index.next());
+                Ok(items)
+            }
+            Ok(FeedPage::Expired(first)) => Err(FeedError::Expired {
+                wanted: self.next,
+                first,
+            }),
+            Ok(FeedPage::Off) => Err(FeedError::Off),
+            Err(_) => Err(refusal(
+                "only servers of a typed state, from synod 0.1.5 on, send their feed to clients",
+            )),
+        }
+    }
+}

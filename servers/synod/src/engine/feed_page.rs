@@ -1,0 +1,72 @@
+//! The query by which a client reads the feed. It is watched like any other, so it has the same
+//! rights, limits and failovers.
+
+use bytes::Bytes;
+use synod_core::{Decode as _, Encode as _, LogIndex};
+
+use super::records::Records;
+use crate::wire::MAX_PAYLOAD;
+
+/// The first bytes of the query. No service has this tag.
+const PREFIX: [u8; 2] = [2, 0xfd];
+
+/// The length from which a page takes no further item.
+const PAGE_BYTES: usize = 256 << 10;
+
+/// The answer to that query.
+#[derive(PartialEq, Eq, Debug)]
+pub(crate) enum FeedPage {
+    /// An item is empty if no answer could hold it.
+    Items(Vec<(LogIndex, Bytes)>),
+    /// The feed begins at this later entry.
+    Expired(LogIndex),
+    Off,
+}
+
+impl FeedPage {
+    pub(crate) fn query(from: LogIndex) -> Bytes {
+        [&PREFIX[..], &from.to_bytes()].concat().into()
+    }
+
+    /// Returns the entry that a query asks for, or `None` for all other queries.
+    pub(super) fn start(query: &Bytes) -> Option<LogIndex> {
+        LogIndex::decode_all(query.slice_ref(query.strip_prefix(&PREFIX)?)).ok()
+    }
+
+    pub(super) fn read(records: &Records, mut from: LogIndex) -> Self {
+        if let Some(first) = records
+            .feed_start()
+            .map(LogIndex::next)
+            .filter(|it| *it > from)
+        {
+            return Self::Expired(first);
+        }
+        let (mut items, mut bytes) = (Vec::new(), 0);
+        while let Some((index, item)) = records.feed_from(from) {
+            // A page has 5 bytes of its own, and 12 for each item.
+            bytes += item.len() + 12;
+            if bytes > PAGE_BYTES && !items.is_empty() {
+                break;
+            }
+            items.push((
+                index,
+                if bytes + 5 > MAX_PAYLOAD {
+                    Bytes::new()
+                } else {
+                    item
+                },
+            ));
+            from = index.next();
+        }
+        Self::Items(items)
+    }
+}
+
+// The tag 0 would be the failure of a query.
+synod_core::codec! {
+    enum FeedPage: "page of the feed" {
+        1 => Items(items),
+        2 => Expired(first),
+        3 => Off,
+    };
+}
