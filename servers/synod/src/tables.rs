@@ -46,8 +46,9 @@
 //! # Ok(server.shutdown().await?) }
 //! ```
 
-// Only `generation` and `store` know the engine, apart from the type of its bytes.
+// Only `generation`, `journal` and `store` know the engine, apart from the type of its bytes.
 mod generation;
+mod journal;
 mod key;
 mod merge;
 mod snapshot;

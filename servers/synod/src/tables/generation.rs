@@ -116,11 +116,20 @@ impl Generation {
     }
 
     fn open(path: PathBuf, number: u64, counts: bool, lock: Lock) -> Result<Self> {
-        // With fewer threads, a flush could wait behind a compaction.
-        let builder = Database::builder(&path).worker_threads(3);
-        let builder = builder.max_journaling_size(64 << 20);
-        // macOS allows a process 256 files.
-        let database = builder.max_cached_files(Some(64)).open()?;
+        let open = || {
+            // With fewer threads, a flush could wait behind a compaction.
+            let builder = Database::builder(&path).worker_threads(3);
+            let builder = builder.max_journaling_size(64 << 20);
+            // macOS allows a process 256 files.
+            builder.max_cached_files(Some(64)).open()
+        };
+        let database = match open() {
+            Err(fjall::Error::JournalRecovery(_)) => {
+                super::journal::cut(&path)?;
+                open()?
+            }
+            opened => opened?,
+        };
         let counts = counts.into();
         Ok(Self {
             keyspace: database.keyspace("tables", options)?,

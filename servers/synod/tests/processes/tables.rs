@@ -1,10 +1,14 @@
 //! A state in tables: transactions against a map, limits, restarts, restores and damage.
 
+mod files;
+
 use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::path::Path;
+use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::time::{Duration, UNIX_EPOCH};
 
+use futures::StreamExt as _;
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 use synod::bytes::Bytes;
@@ -58,6 +62,9 @@ fn both_ends<T>(mut rows: impl DoubleEndedIterator<Item = T>, ends: u64) -> Vec<
     (0..).map_while(take).collect()
 }
 
+/// The number of reads of the rows whose first part is `watched`.
+static WATCHED: AtomicU32 = AtomicU32::new(0);
+
 fn read(view: &View, step: &Step) -> Result<Rows, Error> {
     match step {
         Step::Get(key) => Ok(Vec::from_iter(
@@ -68,6 +75,7 @@ fn read(view: &View, step: &Step) -> Result<Rows, Error> {
             both_ends(rows, *ends).into_iter().collect()
         }
         Step::Of(first) => {
+            WATCHED.fetch_add((first == "watched").into(), Relaxed);
             let rows = ROWS.of(first).range(view, ..);
             (rows.map(|row| row.map(|(rest, value)| ((first.clone(), rest), value)))).collect()
         }
@@ -256,7 +264,10 @@ fn a_restore_counts_after_others_were_dropped() {
             assert_eq!(tables.query(&ALL).unwrap(), expected);
         }
     }
-    assert_eq!(std::fs::read_dir(&directory).unwrap().count(), 1);
+    let entries = std::fs::read_dir(&directory).unwrap();
+    let mut names = Vec::from_iter(entries.map(|it| it.unwrap().file_name()));
+    names.sort();
+    assert_eq!(names, ["fjall-2", "lock"]);
 }
 
 #[test]
@@ -355,6 +366,27 @@ async fn tables_outlast_restarts_their_deletion_and_a_restore() {
         all(&start(site.node(1), &site.data(1).join("tables")).await).await,
         rows
     );
+}
+
+#[tokio::test]
+async fn a_watch_runs_again_only_after_a_write_to_the_range_that_it_has_read() {
+    let (directory, cluster) = (tempfile::tempdir().unwrap(), MemoryCluster::new(1));
+    let server = start(cluster.node(1), directory.path()).await;
+    submit(&server, vec![insert("a")]).await.unwrap();
+    let mut watch = patient(&server).watch(&Step::Of("watched".into()));
+    assert_eq!(watch.next().await, Some(Ok(vec![])));
+    let next = tokio::spawn(async move { watch.next().await });
+
+    let before = WATCHED.load(Relaxed);
+    for name in ["watch", "watched2", "z"]
+        .repeat(5)
+        .into_iter()
+        .chain(["watched"])
+    {
+        submit(&server, vec![insert(name)]).await.unwrap();
+    }
+    assert_eq!(soon(next).await.unwrap(), Some(Ok(vec![row("watched")])));
+    assert_eq!(WATCHED.load(Relaxed), before + 1);
 }
 
 /// Returns the files of sorted rows.
