@@ -90,10 +90,8 @@ async fn stop(servers: Vec<Server<Stock>>) -> Outcome {
 }
 
 async fn one_node(site: &Site) -> Outcome {
-    let (address, directory) = (site.peer_address(1), site.path(1));
-    let server = Server::named("orders", "orders-0")
-        .peers(format!("orders-0={address}"))
-        .data(directory)
+    let directory = site.path(1);
+    let server = Server::standalone("orders", directory)
         .start(Stock::default())
         .await?;
     let (item, count) = ("bolts".into(), 10);

@@ -100,13 +100,10 @@ async fn total(client: &Client<Tables<Shop>>, name: &str) -> Result<u64, synod::
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let root = tempfile::tempdir()?;
     let directory = root.path();
-    let address = std::net::TcpListener::bind("127.0.0.1:0")?.local_addr()?;
 
     let tables = Tables::<Shop>::open(directory.join("tables"))?;
     let reader = tables.reader();
-    let server = Server::named("shop", "shop-0")
-        .peers(format!("shop-0={address}"))
-        .data(directory.join("log"))
+    let server = Server::standalone("shop", directory.join("log"))
         .start_durable(tables)
         .await?;
 
@@ -137,4 +134,24 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
 #[test]
 fn the_page_runs() -> Result<(), Box<dyn std::error::Error>> {
     main()
+}
+
+#[cfg(feature = "test")]
+#[test]
+fn all_nodes_agree() {
+    synod::test::check_durable(
+        0,
+        |directory| Ok(Tables::<Shop>::open(directory)?),
+        |rng| {
+            let (customer, price) = (rng.below(3).to_string(), rng.below(10));
+            match rng.below(30) {
+                amount @ 0..10 => Command::Pay { customer, amount },
+                _ => Command::Place(Order { customer, price }),
+            }
+        },
+        |rng| Page {
+            customer: rng.below(3).to_string(),
+            before: u64::MAX,
+        },
+    );
 }

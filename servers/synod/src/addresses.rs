@@ -11,8 +11,11 @@ use synod_core::NodeId;
 /// The most nodes in a list.
 const MAX_NODES: usize = 1024;
 
+/// The most bytes of an address that is a path.
+const MAX_PATH: usize = 1024;
+
 /// The addresses of nodes: `1=a:7000, 2=b:7000`. Commas, semicolons and line ends separate the items. Names are resolved
-/// for each connection, so they need not exist yet.
+/// for each connection, so they need not exist yet. On a network of your own, an address may be a path.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Addresses(BTreeMap<NodeId, String>);
 
@@ -128,12 +131,23 @@ pub(crate) fn parse_item(item: &str) -> Result<(NodeId, String), AddressError> {
     Ok((NodeId(id), address))
 }
 
-/// Parses `HOST:PORT`.
+/// Parses `HOST:PORT`, or a path.
 pub(crate) fn parse_address(address: &str) -> Result<String, AddressError> {
     let address = address.trim();
     let error = |rule| AddressError::new(address, rule);
     if address.contains('=') {
         return Err(error("has several nodes; separate them by commas"));
+    }
+    if is_path(address) {
+        // Lists and files must be able to hold it.
+        let is_unfit = |c: char| c.is_control() || ",;".contains(c);
+        if address.len() > MAX_PATH || address.contains(is_unfit) {
+            let rule = format!(
+                "must have at most {MAX_PATH} bytes, and no comma, semicolon or control character"
+            );
+            return Err(AddressError::new(address, rule));
+        }
+        return Ok(address.into());
     }
     let has_port = |(_, port): &(&str, &str)| port.parse::<u16>().is_ok_and(|port| port > 0);
     let (host, _) = address
@@ -146,6 +160,21 @@ pub(crate) fn parse_address(address: &str) -> Result<String, AddressError> {
         ));
     }
     Ok(address.into())
+}
+
+/// Returns whether an address is that of a Unix socket or a named pipe.
+pub(crate) fn is_path(address: &str) -> bool {
+    ["/", "./", "../", r"\\"]
+        .iter()
+        .any(|it| address.starts_with(it))
+}
+
+/// Refuses a list with a path, which TCP cannot dial.
+pub(crate) fn check_tcp(list: &str) -> Result<(), AddressError> {
+    let rule = "must be HOST:PORT; a path needs a network of your own";
+    let mut addresses = items(list).filter_map(|item| Some(item.rsplit('=').next()?.trim()));
+    let path = addresses.find(|it| is_path(it));
+    path.map_or(Ok(()), |path| Err(AddressError::new(path, rule)))
 }
 
 fn is_name(name: &str) -> bool {

@@ -10,8 +10,8 @@ use synod_core::NodeId;
 /// An ordered stream of bytes in both directions, such as a TCP connection, TLS over one, or a pipe
 /// in memory.
 ///
-/// A close ends only the writing: the other end reads all bytes and then the end, and can still
-/// answer. A drop ends both directions, and may discard the bytes that are not delivered yet.
+/// After a close, the other end reads all bytes and then the end, and what it has written until then
+/// can still be read. A drop ends both directions, and may discard undelivered bytes.
 pub trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin + ?Sized> ByteStream for T {}

@@ -10,6 +10,7 @@ use super::directory::Directory;
 use super::greeter::Greeter;
 use super::remote::Remote;
 use super::{Client, RawClient, Route};
+use crate::addresses::check_tcp;
 use crate::api::Api;
 use crate::cluster::Cluster;
 use crate::error::StartError;
@@ -176,6 +177,9 @@ impl ClientBuilder {
         self.cluster.iter().try_for_each(Cluster::check)?;
         let mut directory = Directory::parse(&self.servers)
             .map_err(|error| StartError::setting("servers", error))?;
+        if self.network.is_none() {
+            check_tcp(&self.servers).map_err(|error| StartError::setting("servers", error))?;
+        }
         directory.is_fixed = !self.discovers;
         let runtime = Runtime::current()?;
         let greeter = Greeter {

@@ -204,7 +204,7 @@ impl ServerBuilder {
 
     /// Connects to the peers through a network of your own, such as a [`Tunnel`](synod_node::stream::Tunnel)
     /// in your HTTP or gRPC server. The node then opens no port for peers, and ignores
-    /// [`listen`](Self::listen). Addresses keep the form `HOST:PORT`. Default: TCP.
+    /// [`listen`](Self::listen). Addresses are `HOST:PORT`, or paths. Default: TCP.
     pub fn peer_network(mut self, network: impl Network + 'static) -> Self {
         self.settings.peer_network = Some(Arc::new(network));
         self

@@ -1,14 +1,17 @@
 //! The handle to a running server.
 
 use std::fmt;
+use std::io;
 use std::marker::PhantomData;
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use futures::Stream;
 use synod_core::{LogIndex, NodeId};
+use synod_node::stream::Tunnel;
 use synod_node::{Handle, NodeError};
 use synod_time::timeout;
 
@@ -64,6 +67,18 @@ impl Server {
     /// A name has letters, digits, dots, hyphens and underscores, and is not a number.
     pub fn named(cluster: impl Into<Cluster>, name: impl Into<String>) -> ServerBuilder {
         builder::new(cluster.into(), NodeId(0), Some(name.into()))
+    }
+
+    /// Returns a builder for the only node of a cluster, as for development. It needs no further
+    /// setting, and opens no port unless you set [`clients`](ServerBuilder::clients).
+    ///
+    /// The node has the name `standalone`. To give it peers, start it on the same directory with
+    /// [`named`](Self::named), and add them.
+    pub fn standalone(cluster: impl Into<Cluster>, data: impl Into<PathBuf>) -> ServerBuilder {
+        let why = "a standalone node reaches no peer; start it with `Server::named`";
+        let network = Tunnel::new(move |_| async move { Err(io::Error::other(why)) });
+        let node = Self::named(cluster, "standalone").data(data);
+        node.peers("standalone=localhost:1").peer_network(network)
     }
 }
 

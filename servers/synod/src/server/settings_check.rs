@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::builder::Settings;
 use super::protocol::Protocol;
-use crate::addresses::{Addresses, Names, parse_name, parse_names};
+use crate::addresses::{Addresses, Names, check_tcp, parse_name, parse_names};
 use crate::error::StartError;
 use crate::membership::{Peers, Release, Setup};
 
@@ -15,6 +15,9 @@ pub(super) fn check(settings: &Settings, release: Release) -> Result<Setup, Star
         Some(name) => named(name, settings)?,
         None => (Vec::new(), numbered(settings)?),
     };
+    if settings.peer_network.is_none() {
+        check_tcp(&settings.peers).map_err(|error| StartError::setting("peers", error))?;
+    }
     if settings.data.as_os_str().is_empty() {
         return Err(StartError::setting(
             "data",

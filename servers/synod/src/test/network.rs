@@ -38,8 +38,8 @@ type Checked<T = ()> = Result<T, Box<dyn Error>>;
 /// Checks that a server and its clients can run on a network.
 ///
 /// The suite calls `bind` ten times. Each call makes a new network that reaches the others, and
-/// returns it with its address, as `HOST:PORT`. The suite closes streams, floods and breaks links,
-/// and then runs three servers with a remote client. It takes a few seconds.
+/// returns it with its address, as `HOST:PORT` or a path. The suite closes streams, floods and
+/// breaks links, and then runs three servers with a remote client. It takes a few seconds.
 ///
 /// ```no_run
 /// use synod::node::stream::TokioTcp;
@@ -98,7 +98,8 @@ fn violation(rule: &'static str, error: &dyn Error) -> Violation {
     Violation { rule, what }
 }
 
-/// One end writes and closes. The other end reads all of it, answers, and closes, too.
+/// One end writes and closes. The other end answers before it reads the end, because a WebSocket
+/// can send nothing afterwards. No node needs to.
 async fn closes((caller, _): &Host, (listener, address): &Host) -> Checked {
     let question = vec![7; 1 << 20];
     let ask = async {
@@ -107,22 +108,27 @@ async fn closes((caller, _): &Host, (listener, address): &Host) -> Checked {
         let mut stream = caller.connect(NodeId(2), address).await?;
         stream.write_all(&question).await?;
         stream.close().await?;
-        let mut answer = Vec::new();
-        stream.read_to_end(&mut answer).await?;
-        io::Result::Ok(answer)
+        let mut answer = vec![0; question.len()];
+        stream.read_exact(&mut answer).await?;
+        io::Result::Ok((stream, answer))
     };
     let echo = async {
-        let (mut stream, mut question) = (listener.accept().await?.stream, Vec::new());
-        stream.read_to_end(&mut question).await?;
-        stream.write_all(&question).await?;
+        let (mut stream, mut read) = (listener.accept().await?.stream, vec![0; question.len()]);
+        stream.read_exact(&mut read).await?;
+        stream.write_all(&read).await?;
+        stream.flush().await?;
+        stream.read_to_end(&mut read).await?;
         stream.close().await?;
         // A drop could discard the answer.
-        Ok(stream)
+        Ok((stream, read))
     };
     // In this order, because a tunnel refuses streams until the first `accept`.
-    let (_, answer) = try_join(echo, ask).await?;
-    if answer != question {
-        return Err(format!("{} of {} bytes have returned", answer.len(), question.len()).into());
+    let ((accepted, read), (mut opened, mut answer)) = try_join(echo, ask).await?;
+    drop(accepted);
+    // Some networks report a drop as an error.
+    _ = opened.read_to_end(&mut answer).await;
+    if read != question || answer != question {
+        return Err("other bytes have arrived than were written".into());
     }
     Ok(())
 }

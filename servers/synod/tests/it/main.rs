@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 mod check;
+mod check_durable;
 #[allow(dead_code, reason = "`processes` uses the rest")]
 mod fake;
 mod in_memory;
@@ -9,8 +10,10 @@ mod journal;
 mod lock_register;
 #[allow(dead_code, reason = "`processes` uses the rest")]
 mod own_io;
+mod own_network;
 mod own_storage;
 mod redb_damage;
 mod released;
+mod standalone;
 mod start;
 mod support;

@@ -11,6 +11,7 @@ use synod_node::stream::Network;
 use super::linked::{Linked, Log, Peers, start_log};
 use super::opened::Parts;
 use super::ports::listen_for_clients;
+use crate::addresses::{is_path, parse_address};
 use crate::endpoint::Reachability;
 use crate::error::StartError;
 use crate::membership::{Contacts, Input, Stop};
@@ -135,6 +136,9 @@ fn announce_clients(contacts: &mut Contacts, settings: &Settings, bound: Option<
             .and_then(|it| it.trim().parse().ok()),
         None => bound.map(|bound| bound.port()),
     };
-    let address = port.and_then(|port| own.address_for_clients(setting, port));
+    let address = match settings.client_network {
+        Some(_) if is_path(setting.trim()) => parse_address(setting).ok(),
+        _ => port.and_then(|port| own.address_for_clients(setting, port)),
+    };
     contacts.announce(|own| own.client_address = address);
 }
