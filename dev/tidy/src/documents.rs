@@ -235,6 +235,10 @@ pub(crate) fn quotations(tree: &Tree) -> Vec<String> {
         ("docs/using/own-loop.md", "raft/examples/by_hand.rs"),
         ("docs/using/durable.md", "examples/sqlite/src/lib.rs"),
         ("docs/using/tables.md", "servers/synod/examples/tables.rs"),
+        (
+            "docs/using/registry.md",
+            "servers/synod/examples/registry.rs",
+        ),
         ("README.md", "servers/synod/README.md"),
     ] {
         let compiled = bare(tree.text(source).unwrap_or_default());

@@ -140,6 +140,7 @@ async fn http(client: Client<Shop>, number: u8) -> Result<(), Error> {
     let ids = take_ids(&client).await;
     let routes = routes(client, ids)?.into_make_service_with_connect_info::<SocketAddr>();
     let listener = tokio::net::TcpListener::bind(format!("127.0.0.1:800{number}")).await?;
+    tracing::info!("serves http://{}", listener.local_addr()?);
     Ok(axum::serve(listener, routes).await?)
 }
 
@@ -151,8 +152,20 @@ async fn serve(number: u8, join: bool) -> Result<(), Error> {
         failure = http(server.client(), number) => failure?,
         failure = job(server.client(), &name) => failure?,
         signal = tokio::signal::ctrl_c() => signal?,
+        signal = sigterm() => signal?,
     }
     Ok(server.shutdown().await?)
+}
+
+async fn sigterm() -> Result<(), Error> {
+    #[cfg(unix)]
+    {
+        use tokio::signal::unix::{SignalKind, signal};
+        signal(SignalKind::terminate())?.recv().await;
+        Ok(())
+    }
+    #[cfg(not(unix))]
+    std::future::pending().await
 }
 
 const USAGE: &str = "usage: shop NUMBER [--join | restore FILE NAME]";
