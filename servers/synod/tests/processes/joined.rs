@@ -1,5 +1,8 @@
 //! Requests that travel together, and many commands in their order.
 
+mod format;
+mod wire;
+
 use std::time::Duration;
 
 use futures::future::{join, join_all};
@@ -139,6 +142,33 @@ async fn after_a_refusal_no_later_command_is_applied() {
 }
 
 #[tokio::test]
+async fn a_refusal_stays_certain_after_a_former_leader_has_rejected_its_batch() {
+    let cluster = MemoryCluster::new(2);
+    let started = cluster.start(|_, node| {
+        let node = node.raft(|it| it.forward_proposals(false));
+        node.start(List::default())
+    });
+    let _servers = soon(started).await.unwrap();
+    let client = cluster.client().build::<List>().unwrap();
+    client.submit(push(0)).await.unwrap();
+    let (commands, input) = futures::channel::mpsc::unbounded();
+    let send = |number| commands.unbounded_send(push(number)).unwrap();
+    let mut results = client.with_timeout(PATIENCE).submit_stream(input);
+    for number in 1..5 {
+        send(number);
+        results.next().await.unwrap().unwrap();
+    }
+    let admin = cluster.client().build_admin().unwrap();
+    let follower = 3 - admin.leader().await.unwrap().node.0;
+    admin.transfer(follower).await.unwrap();
+
+    send(5);
+    send(INVALID);
+    results.next().await.unwrap().unwrap();
+    assert_says(results.next().await.unwrap(), "invalid");
+}
+
+#[tokio::test]
 async fn after_an_outage_the_results_tell_where_to_go_on() {
     let (cluster, _servers, client) = found(Protocol::Raft).await;
     let hasty = client.with_timeout(Duration::from_secs(3));
@@ -170,6 +200,16 @@ async fn a_result_does_not_wait_for_the_next_command() {
     let input = stream::iter([1, 2].map(push)).chain(stream::pending());
     let results = client.submit_stream(input).take(2).try_collect::<Vec<_>>();
     assert_eq!(soon(results).await.unwrap().len(), 2);
+}
+
+#[tokio::test]
+async fn long_results_narrow_the_window() {
+    let (_cluster, servers, _) = found(Protocol::Raft).await;
+    let mut input = (0..).map(|number| (number, 64 << 10, Bytes::new()));
+    let client = servers[0].client().with_timeout(PATIENCE);
+    let results = client.submit_all(input.by_ref()).take(100);
+    results.try_collect::<Vec<_>>().await.unwrap();
+    assert!(input.next().unwrap().0 <= 108);
 }
 
 #[tokio::test]
