@@ -142,6 +142,13 @@ impl Cluster {
         self.revive().await
     }
 
+    /// Kills node 1 of a `Server` cluster, and returns a builder that continues it in this process.
+    pub fn take_over(&self, name: &str) -> ServerBuilder {
+        let node = &self.nodes[0];
+        node.stop();
+        node.server(name, &self.nodes, self.home(node).join("db"))
+    }
+
     /// Adds the name of the system and the last output of its nodes to an error.
     pub fn explain<T>(&self, result: Result<T>) -> Result<T> {
         let outputs = self.nodes.iter().map(|node| {
@@ -207,6 +214,15 @@ impl Node {
         }))
     }
 
+    fn server(&self, name: &str, all: &[Self], data: PathBuf) -> ServerBuilder {
+        Server::builder(name, self.id)
+            .peers(list(all, |node| node.peer))
+            .clients(self.client.to_string())
+            .data(data)
+            .found(true)
+            .on_event(|_| ())
+    }
+
     fn pid(&self) -> Result<u32> {
         let mut process = self.process.borrow_mut();
         let process = process.as_mut().ok_or("a node has not started")?;
@@ -227,12 +243,7 @@ impl Node {
 pub fn in_process(name: &str, data: &TempDir) -> Result<([ServerBuilder; 3], String)> {
     let nodes = Node::on_free_ports(3)?;
     let servers = std::array::from_fn(|position| {
-        Server::builder(name, nodes[position].id)
-            .peers(list(&nodes, |node| node.peer))
-            .clients(nodes[position].client.to_string())
-            .data(data.path().join(format!("{name}-{position}")))
-            .found(true)
-            .on_event(|_| ())
+        nodes[position].server(name, &nodes, data.path().join(format!("{name}-{position}")))
     });
     Ok((servers, list(&nodes, |node| node.client)))
 }

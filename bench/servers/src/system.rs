@@ -60,6 +60,8 @@ pub enum System {
     /// That map, with syncs of 2 ms.
     #[value(skip)]
     TypedSlowDisk,
+    /// That map in `synod::tables`.
+    Tables,
     /// The I/O of a replicated write without a protocol: the limit of the machine.
     Bare,
     /// That I/O, for requests of this many bytes.
@@ -102,6 +104,7 @@ impl System {
             Self::SynodPaxos => "synod-kv-paxos",
             Self::SynodZab => "synod-kv-zab",
             Self::Typed | Self::TypedSlowDisk => "synod-typed",
+            Self::Tables => "synod-tables",
             Self::Bare | Self::BareOf(_) => Subject::LIMIT,
             Self::Nwr | Self::DistantNwr => "synod-nwr",
             Self::NwrOverwrite => "synod-nwr-overwrite",
@@ -180,6 +183,7 @@ impl System {
             ),
             Self::Typed => format!("map {id} {peers} {client}"),
             Self::TypedSlowDisk => like(Self::Typed)? + " slow",
+            Self::Tables => like(Self::Typed)? + " tables",
             Self::Bare => like(Self::BareOf(Self::PAIR_BYTES))?,
             Self::BareOf(bytes) if id == 1 => {
                 format!("bare {bytes} {client} {} {}", all[1].client, all[2].client)
@@ -231,6 +235,7 @@ impl System {
             | Self::SynodTls
             | Self::Typed
             | Self::TypedSlowDisk
+            | Self::Tables
             | Self::Locks => {
                 let server = format!("{}={}", node.id, node.client);
                 let admin = cluster.client_of(server).build_admin()?;

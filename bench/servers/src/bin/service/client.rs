@@ -4,14 +4,16 @@ use std::cell::Cell;
 
 use bytes::{Bytes, BytesMut};
 use futures::future::try_join_all;
+use futures::stream::{LocalBoxStream, StreamExt as _, TryStreamExt as _};
 use redis::AsyncCommands as _;
-use synod::ReadLevel;
 use synod::core::{Decode as _, Encode as _};
+use synod::tables::Tables;
+use synod::{ClientBuilder, ReadLevel};
 use synod_bench::{Result, ensure};
 use synod_bench_servers::{Cluster, System, etcd};
 use synod_replicate::Seen;
 
-use crate::map::{Map, Put};
+use crate::map::{Command::Put, DiskMap, Map};
 use crate::session::Session;
 use crate::{bare, nwr};
 
@@ -24,6 +26,7 @@ const GET: u8 = 0;
 pub enum Client {
     Synod(synod::RawClient),
     Typed(synod::Client<Map>),
+    Tables(synod::Client<Tables<DiskMap>>),
     Bare(bare::Client),
     Nwr(nwr::Client),
     NwrOverwrite(nwr::Client),
@@ -66,8 +69,10 @@ impl Client {
             | System::FiveSynod
             | System::DistantSynod
             | System::SynodTls
-            | System::Locks => Self::Synod(cluster.client().build_raw()?),
-            System::Typed | System::TypedSlowDisk => Self::Typed(cluster.client().build()?),
+            | System::Locks
+            | System::Typed
+            | System::TypedSlowDisk
+            | System::Tables => Self::of_synod(cluster.system, cluster.client())?,
             System::Bare | System::BareOf(_) => Self::Bare(bare::Client::connect(address).await?),
             System::Nwr | System::DistantNwr => Self::Nwr(nwr::Client::connect(cluster).await?),
             System::NwrOverwrite => Self::NwrOverwrite(nwr::Client::connect(cluster).await?),
@@ -88,6 +93,14 @@ impl Client {
         })
     }
 
+    pub fn of_synod(system: System, builder: ClientBuilder) -> Result<Self> {
+        Ok(match system {
+            System::Typed | System::TypedSlowDisk => Self::Typed(builder.build()?),
+            System::Tables => Self::Tables(builder.build()?),
+            _ => Self::Synod(builder.build_raw()?),
+        })
+    }
+
     pub async fn put(&self, key: String, value: Bytes, history: &History) -> Result {
         match self {
             Self::Synod(client) => {
@@ -98,6 +111,7 @@ impl Client {
                 ensure!(response[..] == [DONE], "a put has returned {response:?}");
             }
             Self::Typed(client) => client.submit(Put { key, value }).await?,
+            Self::Tables(client) => client.submit(Put { key, value }).await??,
             Self::Bare(client) => client.put(key, value).await?,
             Self::Nwr(client) => {
                 let context = &history.context;
@@ -132,6 +146,7 @@ impl Client {
                 Option::decode_all(client.query_at(query, ReadLevel::Linearizable).await?)?
             }
             Self::Typed(client) => client.query(&key).await?,
+            Self::Tables(client) => client.query(&key).await?,
             Self::Bare(_) => return Err("the nodes have no state to read".into()),
             Self::Nwr(client) | Self::NwrOverwrite(client) => client.call(key, None, None).await?.0,
             Self::Etcd(members, current) => members[current.get()].get(key).await?,
@@ -143,11 +158,29 @@ impl Client {
         })
     }
 
+    /// Watches a key, and returns its changes once the first answer has arrived.
+    pub async fn watch(&self, key: String) -> Result<LocalBoxStream<'_, Result<Option<Bytes>>>> {
+        let mut values = match self {
+            Self::Synod(client) => {
+                let answers = client.watch((GET, Bytes::from(key)).to_bytes());
+                answers
+                    .map(|it| Result::Ok(Option::decode_all(it?)?))
+                    .boxed_local()
+            }
+            Self::Typed(client) => client.watch(&key).err_into().boxed_local(),
+            Self::Tables(client) => client.watch(&key).err_into().boxed_local(),
+            _ => return Err("only the watches of synod are measured".into()),
+        };
+        values.try_next().await?;
+        Ok(values)
+    }
+
     /// Ends the sessions, or they would expire in a later pass.
     pub async fn close(self) -> Result {
         match self {
             Self::Synod(client) => client.close().await,
             Self::Typed(client) => client.close().await,
+            Self::Tables(client) => client.close().await,
             Self::ZooKeeper(session) => session.close().await?,
             Self::Bare(_)
             | Self::Nwr(_)

@@ -5,6 +5,7 @@ mod client;
 mod failover;
 mod footprint;
 mod freezes;
+mod many;
 mod map;
 mod nwr;
 mod options;
@@ -13,6 +14,7 @@ mod session;
 mod side;
 mod slow_disk;
 mod typed;
+mod watches;
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -32,8 +34,9 @@ fn main() -> ExitCode {
         ["node", id, members, clients, data, ref listen @ ..] => {
             exit_code(nwr::serve(id, members, clients, data, listen))
         }
-        ["map", id, peers, clients] => exit_code(map::serve(id, peers, clients, false)),
-        ["map", id, peers, clients, "slow"] => exit_code(map::serve(id, peers, clients, true)),
+        ["map", id, peers, clients, ref kind @ ..] => {
+            exit_code(map::serve(id, peers, clients, kind))
+        }
         ["bare", bytes, address, ref followers @ ..] => {
             exit_code(bare::serve(bytes, address, followers))
         }
@@ -60,11 +63,22 @@ async fn run(bench: &Bench, options: Options) -> Result {
         let systems: &[_] = match section {
             _ if !options.wants(bench, section) => continue,
             Section::Typed | Section::Memory if !options.includes(Synod) => continue,
-            Section::Freezes if !options.includes(Typed) => continue,
+            Section::Freezes | Section::Many if !options.includes(Typed) => continue,
             Section::Typed | Section::Memory | Section::Freezes => &[],
-            Section::Variants | Section::Distant => &[],
-            Section::Writes => &[Synod, Nwr, NwrOverwrite, Etcd, ZooKeeper, Redis, Bare],
-            Section::Reads => &[Synod, Nwr, Etcd, ZooKeeper, Redis],
+            Section::Variants | Section::Distant | Section::Many => &[],
+            Section::Watches => &[Synod, Typed, Tables],
+            Section::Writes => &[
+                Synod,
+                Typed,
+                Tables,
+                Nwr,
+                NwrOverwrite,
+                Etcd,
+                ZooKeeper,
+                Redis,
+                Bare,
+            ],
+            Section::Reads => &[Synod, Typed, Tables, Nwr, Etcd, ZooKeeper, Redis],
             Section::Keeper => &[Keeper, ZooKeeper, Bare],
             Section::Idle => &[Keeper, ZooKeeper],
             Section::Failover => &[
@@ -94,6 +108,8 @@ async fn run(bench: &Bench, options: Options) -> Result {
             Section::Freezes => freezes::run(bench, options).await?,
             Section::Variants => rates::variants(bench, options).await?,
             Section::Distant => rates::distant(bench, options).await?,
+            Section::Many => many::run(bench, options).await?,
+            Section::Watches => watches::run(bench, options, sides).await?,
             Section::Writes => rates::writes(bench, options, sides).await?,
             Section::Reads => rates::reads(bench, options, sides).await?,
             Section::Keeper => rates::keeper(bench, options, sides).await?,

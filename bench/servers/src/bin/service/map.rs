@@ -4,26 +4,31 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use synod::{Replicated, Server};
-use synod_bench::Result;
+use synod::tables::{self, OnTables, Table, Tables, Transaction, View};
+use synod::{Context, Replicated, Server};
+
+pub const CLUSTER: &str = "map";
 
 #[derive(Default, Serialize, Deserialize)]
 pub struct Map(BTreeMap<String, Bytes>);
 
 #[derive(Serialize, Deserialize)]
-pub struct Put {
-    pub key: String,
-    pub value: Bytes,
+pub enum Command {
+    Put { key: String, value: Bytes },
+    PutAll(Vec<(String, Bytes)>),
 }
 
 impl Replicated for Map {
-    type Command = Put;
+    type Command = Command;
     type Response = ();
     type Query = String;
     type Answer = Option<Bytes>;
 
-    fn apply(&mut self, put: Put) {
-        self.0.insert(put.key, put.value);
+    fn apply(&mut self, command: Command) {
+        match command {
+            Command::Put { key, value } => _ = self.0.insert(key, value),
+            Command::PutAll(pairs) => self.0.extend(pairs),
+        }
     }
 
     fn query(&self, key: &String) -> Option<Bytes> {
@@ -31,11 +36,44 @@ impl Replicated for Map {
     }
 }
 
+/// The same map in a table on disk.
+pub struct DiskMap;
+
+const PAIRS: Table<String, Bytes> = Table::new("pairs");
+
+impl OnTables for DiskMap {
+    type Command = Command;
+    type Response = ();
+    type Error = tables::Error;
+    type Query = String;
+    type Answer = Option<Bytes>;
+
+    fn apply(
+        tx: &mut Transaction,
+        command: Command,
+        _: &mut Context<Tables<Self>>,
+    ) -> Result<(), tables::Error> {
+        let mut put = |(key, value)| PAIRS.insert(tx, &key, &value);
+        match command {
+            Command::Put { key, value } => put((key, value)),
+            Command::PutAll(pairs) => pairs.into_iter().try_for_each(put),
+        }
+    }
+
+    fn query(view: &View, key: &String) -> Result<Option<Bytes>, tables::Error> {
+        PAIRS.get(view, key)
+    }
+}
+
 #[tokio::main]
-pub async fn serve(id: &str, peers: &str, clients: &str, has_slow_disk: bool) -> Result {
-    let server = Server::builder("map", id.parse()?).peers(peers);
+pub async fn serve(id: &str, peers: &str, clients: &str, kind: &[&str]) -> synod_bench::Result {
+    let server = Server::builder(CLUSTER, id.parse()?).peers(peers);
     let mut server = server.clients(clients).data("db").found(true);
-    if has_slow_disk {
+    if kind == ["tables"] {
+        let tables = Tables::<DiskMap>::open("tables")?;
+        return Ok(server.start_durable(tables).await?.stopped().await?);
+    }
+    if kind == ["slow"] {
         server = server.storage(crate::slow_disk::open("log")?);
     }
     Ok(server.start(Map::default()).await?.stopped().await?)

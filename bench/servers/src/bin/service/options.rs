@@ -23,7 +23,7 @@ pub struct Options {
     /// In `keeper`, the most sessions that share the requests
     #[arg(long, value_delimiter = ',', value_parser = count, default_value = "1,1000")]
     pub sessions: Vec<usize>,
-    /// The length of a pass [default: 0.3 to 1.7; freezes: 75]
+    /// The length of a pass [default: 0.3 to 2; freezes: 75]
     #[arg(long, value_parser = seconds)]
     seconds: Option<Duration>,
     /// Seconds of load in which the JVM compiles ZooKeeper [default: 60; with --quick: 30]
@@ -52,10 +52,14 @@ pub enum Section {
     Variants,
     /// Writes of Raft and N/W/R on five nodes that are 20 ms apart
     Distant,
+    /// The ways to submit many typed commands, remote and in the leader's process
+    Many,
     /// Durable writes
     Writes,
     /// Consistent reads
     Reads,
+    /// Writes beside many watches, and the delay of a watch
+    Watches,
     /// Requests of ZooKeeper's clients
     #[value(alias = "rates")]
     Keeper,

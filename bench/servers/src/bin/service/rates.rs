@@ -7,7 +7,7 @@ use synod_bench_servers::load::{CLIENT, P50, P99, SERVERS};
 use crate::options::Options;
 use crate::side::{KEY_BYTES, Side, VALUE_BYTES, Work, note};
 
-const WRITES: Metric = Metric::higher("writes/s");
+pub const WRITES: Metric = Metric::higher("writes/s");
 
 /// The most data of a variant, unless it needs more keys for its requests in flight.
 const DATA_BYTES: usize = 16 << 20;
@@ -150,7 +150,7 @@ async fn fill(
     Ok(())
 }
 
-async fn measure(side: &Side, work: Work, rate: Metric, turn: &Turn<'_>) -> Result {
+pub async fn measure(side: &Side, work: Work, rate: Metric, turn: &Turn<'_>) -> Result {
     let (pass, [before, after]) = side.cluster.explain(side.pass(work).await)?;
     let [p50, p99] = [50, 99].map(|percent| pass.latency_ms(percent));
     let cpu = after.cpu_seconds - before.cpu_seconds;

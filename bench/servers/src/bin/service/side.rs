@@ -177,6 +177,19 @@ impl Side {
         Ok(())
     }
 
+    /// Returns the next write of each key in turn. The caller must submit all that it takes.
+    pub fn pairs(&self) -> impl Iterator<Item = (String, Bytes)> {
+        self.keys.iter().enumerate().cycle().map(|(key, history)| {
+            history.acknowledged.update(|version| version + 1);
+            (name(key), self.latest(key))
+        })
+    }
+
+    /// Returns the value of a key's last acknowledged write.
+    pub fn latest(&self, key: usize) -> Bytes {
+        self.value(key, self.keys[key].acknowledged.get())
+    }
+
     /// Checks that a key has the value of its last acknowledged write.
     pub async fn read(&self, client: &Client, key: usize) -> Result {
         let version = self.keys[key].acknowledged.get();
@@ -212,6 +225,6 @@ pub fn note(text: &str, sides: &[&Side]) -> String {
 }
 
 /// Returns the name of a key. The names are scattered, because ascending ones favour ordered maps.
-fn name(key: usize) -> String {
+pub fn name(key: usize) -> String {
     format!("/key{:08x}", (key as u32).wrapping_mul(0x9e37_79b9))
 }
