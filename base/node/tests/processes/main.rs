@@ -11,6 +11,7 @@ mod driver_slow_apply;
 #[path = "../it/driver_support.rs"]
 mod driver_support;
 mod driver_whole;
+mod large;
 mod multiplex_tcp;
 mod raft_cluster;
 mod stream_conform;
