@@ -8,3 +8,4 @@ mod names;
 mod own_storage;
 mod recovery;
 mod support;
+mod transfers;

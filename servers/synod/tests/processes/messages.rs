@@ -4,6 +4,7 @@
 
 mod damage;
 mod directories;
+mod large;
 mod names;
 mod peers;
 mod tls;
@@ -42,6 +43,9 @@ macro_rules! scenes {
 #[tokio::test]
 async fn a_server_prints_every_message_of_its_page() {
     let scenes = scenes![
+        large::slow_transfer,
+        large::stalled_transfer,
+        large::lost_database,
         directories::wrong_directories,
         directories::damaged_directories,
         directories::failing_storages,
