@@ -4,7 +4,7 @@ use std::io::{BufReader, BufWriter, Read, Write};
 
 use rusqlite::{Connection, ErrorCode, OpenFlags, OptionalExtension as _, Params, types::Value};
 use serde::{Deserialize, Serialize};
-use synod::durable::{Durable, Export, Result, View};
+use synod::durable::{Durable, Export, Result, Syncer, View};
 use synod::{Api, Context, bytes::Bytes};
 
 /// The statements that lead to each version. Add one for each release, and never change one.
@@ -17,7 +17,7 @@ const MIGRATIONS: &[&str] = &["
 /// The log is synced, so a commit need not be. The WAL file shrinks after a snapshot or a restore.
 const SETUP: &str = "
     PRAGMA journal_mode = WAL; PRAGMA synchronous = NORMAL; PRAGMA journal_size_limit = 16777216;
-    PRAGMA foreign_keys = ON;
+    PRAGMA foreign_keys = ON; PRAGMA checkpoint_fullfsync = ON;
     CREATE TABLE IF NOT EXISTS synod (key BLOB PRIMARY KEY, value BLOB) WITHOUT ROWID;";
 
 /// A change of the stock.
@@ -155,6 +155,19 @@ impl Durable for Database {
             })
         };
         (0..4).map(|_| self.reader().map(view)).collect()
+    }
+
+    fn syncer(&self) -> Result<Option<Syncer>> {
+        let Self(reader) = self.reader()?;
+        // SQLite syncs the main file before it reuses the WAL file, so only that one needs a sync.
+        let wal = format!("{}-wal", reader.path().unwrap_or_default());
+        let wal = std::fs::File::options().write(true).open(wal)?;
+        let size = "SELECT (page_count - freelist_count) * page_size
+            FROM pragma_page_count, pragma_freelist_count, pragma_page_size";
+        Ok(Some(Box::new(move || {
+            wal.sync_all()?;
+            Ok(reader.query_one(size, (), |r| r.get::<_, i64>(0))? as u64)
+        })))
     }
 
     fn snapshot(&self) -> Result<Export> {

@@ -36,7 +36,8 @@ fn main() -> ExitCode {
                 }),
                 plain("a_full_database_is_an_error", program::full_database),
                 plain("a_snapshot_is_frozen_and_complete", program::snapshot),
-                plain("the_program_has_under_250_lines", program::length),
+                plain("a_sync_waits_for_no_transaction", program::sync),
+                plain("the_program_has_under_265_lines", program::length),
             ]);
         }
     }

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use synod::core::replicated_log::LogLimits;
-use synod::durable::{Durable, Export, Result, View};
+use synod::durable::{Durable, Export, Result, Syncer, View};
 use synod::{Api, Context, Server, bytes::Bytes};
 use synod_sqlite::{Command, Database};
 use synod_testkit::process::{Signal, send_signal};
@@ -114,6 +114,10 @@ impl Durable for Probe {
         };
         let views = self.database.views()?.into_iter();
         views.filter(|_| self.has_views).map(extend).collect()
+    }
+
+    fn syncer(&self) -> Result<Option<Syncer>> {
+        self.database.syncer()
     }
 
     fn snapshot(&self) -> Result<Export> {
