@@ -95,7 +95,7 @@ def check_changes(tree: Path) -> bool:
     }
     changed = {root: program for root, program in programs.items() if program.changed}
     for root, program in changed.items():
-        print(f"{root.relative_to(tree)}: {len(program.changed)} of {len(program.modules)} modules are affected")
+        print(f"{root.relative_to(tree)}: {'all' if program.changed == program.parts else len(program.changed)} of its tests may differ")
     print(f"left out, since today's tests are the same: {len(programs) - len(changed)} of {len(programs)} programs", flush=True)
     if not changed:
         print(released_changes.NOTHING_DIFFERS)

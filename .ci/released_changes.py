@@ -1,22 +1,28 @@
 """Finds the tests of a release that today's tree does not have unchanged, and turns off the others.
 
-A test is unchanged if today's tree has its file, and all support code of that file, as the release has them:
+A test is unchanged if today's tree has its function, and all support code of that function, as the release has them:
 
-- the modules around it, and those that it names, also in `synod-testkit`;
-- the files that it names, and the data in the directory `tests` of its package;
+- the items that it names, also in `synod-testkit`, and each `impl` of those items;
+- the items without a name in the modules that it can reach, such as glob imports and calls of macros;
+- the files that these items name, and the data in the directory `tests` of its package;
 - the programs of its package, and the library if that is not published;
 - the entries of the manifests that select tests and features.
 
-Comments do not count, and neither does a further module or a further test in a `trials!` list. Names are compared as
-words, so a test that only seems to use a changed module runs, too.
+Comments and visibility do not count. Neither does a further module, a further test in a `trials!` list, or a further feature
+that only adds items. A further item counts as changed, since it may hide another one. Names are compared as words, so a test
+that only seems to use a changed item runs, too.
 """
 
 import re
 import tomllib
 from dataclasses import dataclass, field
+from functools import cache
 from pathlib import Path
+from typing import Any
 
+import released_items
 import sources
+from released_items import Item
 
 NOTHING_DIFFERS = "today's tree has every test of the release unchanged"
 
@@ -42,12 +48,21 @@ class Module:
     uses: list["Module"] = field(default_factory=list)
 
 
+@dataclass(eq=False)
+class Part:
+    """An item as a part of one module."""
+
+    module: Module
+    item: Item
+    words: set[str]
+
+
 @dataclass
 class Program:
-    """A test program of the release."""
+    """A test program of the release, with all of its items, and those that may define a changed test."""
 
-    modules: list[Module]
-    changed: list[Module]
+    parts: list[Part]
+    changed: list[Part]
 
 
 def compare(release: Path, today: Path, package: Path, root: Path, own_code: list[Path]) -> Program:
@@ -56,6 +71,8 @@ def compare(release: Path, today: Path, package: Path, root: Path, own_code: lis
     testkit = release / "dev/testkit"
     everything = tests + modules(testkit / "src/lib.rs", "synod_testkit")
     link(everything)
+    released = [part(module, item) for module in everything for item in items(module.file.read_text())]
+    own = [it for it in released if it.module in tests]
 
     started = [module.file for file in own_code for module in modules(file, "crate")]
     if (
@@ -63,37 +80,117 @@ def compare(release: Path, today: Path, package: Path, root: Path, own_code: lis
         or any(differs(file, release, today) for file in data(package))
         or any(settings_differ(directory / "Cargo.toml", root, release, today) for directory in (package, testkit))
     ):
-        return Program(tests, changed=tests)
+        return Program(own, changed=own)
 
-    def is_edited(module: Module) -> bool:
-        declared = {child.file for child in everything if child.parent is module}
-        named = sources.named_paths(module.file, package if module in tests else testkit, release) - declared
-        return code_differs(module.file, release, today) or any(differs(path, release, today) for path in named)
+    edited, added = set(), []
+    for module in everything:
+        theirs, ours = items(module.file.read_text()), todays_items(module.file, release, today)
+        added += [part(module, item) for item in ours if item not in theirs]
+        for it in released:
+            if it.module is module:
+                # The file of a module is compared by its items.
+                text = "" if sources.MODULE.match(it.item.code) else it.item.attributes + it.item.code
+                named = sources.paths_in(text, module.file, package if module in tests else testkit, release)
+                if it.item not in ours or any(differs(path, release, today) for path in named):
+                    edited.add(it)
 
-    changed = set(filter(is_edited, everything))
-    while more := {module for module in everything if changed.intersection(module.uses)} - changed:
-        changed |= more
-    return Program(tests, changed=[module for module in tests if module in changed])
+    changed = with_users(edited | set(added), released)
+    if any(it.module is tests[0] and it.item.name == "main" for it in changed):
+        return Program(own, changed=own)
+    names = {name for it in own for _, lines in TRIALS.findall(it.item.code) for name in re.findall(r"(\w+),", lines)}
+    return Program(own, [it for it in own if it in changed and (it.item.is_test or it.item.name in names or is_opaque(it.item))])
+
+
+@cache
+def items(source: str) -> list[Item]:
+    return [item for text in released_items.split(source) for item in released_items.parse(text)]
+
+
+def todays_items(file: Path, release: Path, today: Path) -> list[Item]:
+    ours = today / file.relative_to(release)
+    return items(without_additions(ours.read_text(), file.read_text())) if ours.is_file() else []
+
+
+def part(module: Module, item: Item) -> Part:
+    # These name modules, and use no item.
+    is_wiring = sources.MODULE.match(item.code) or item.code.endswith("::*;\n") or item.code.startswith("#![")
+    text = "" if is_wiring else item.attributes + TRIALS.sub(r"\1", item.code)
+    return Part(module, item, set(re.findall(r"\w+", text)))
+
+
+def is_opaque(item: Item) -> bool:
+    """Returns whether an item may define any others: it is the call of a macro, or a module with a body."""
+    return not item.name and not sources.MODULE.match(item.code) and not item.code.startswith(("use ", "impl ", "impl<", "#!["))
+
+
+def with_users(edited: set[Part], parts: list[Part]) -> set[Part]:
+    """Returns the edited parts, and all that use one of them, also through others."""
+    types = {name for it in parts for name in re.findall(r"^(?:struct|enum|trait) (\w+)", it.item.code)}
+    reach = {module: reachable(module) for module in {it.module for it in parts}}
+    named = {word for it in (*parts, *edited) if not it.item.code.startswith("use ") for word in it.words}
+    changed, queue = set(edited), list(edited)
+    while queue:
+        used = queue.pop()
+        names = names_of(used.item, types)
+        # The import of a trait has an effect although no code names it.
+        if used.item.code.startswith("use ") and not names & named and any(name[0].isupper() for name in names):
+            names = set()
+        users = {it for it in parts if used.module in reach[it.module] and (not names or names & it.words)} - changed
+        if used.item.is_private and used.item.code.startswith(("use ", "fn ", "async fn ", "const ")):
+            users = {it for it in users if it.module.path[: len(used.module.path)] == used.module.path}
+        changed |= users
+        queue += users
+    return changed
+
+
+def names_of(item: Item, types: set[str]) -> set[str]:
+    """Returns the words by which code can use an item. Without any, all code that reaches its module may use it."""
+    if item.code.startswith(("impl ", "impl<")):
+        return types.intersection(re.findall(r"\w+", item.code.partition("{")[0]))
+    if item.name and item.code.startswith("trait "):
+        return {item.name, *re.findall(r"\b(?:fn|const|type) (\w+)", item.code)}
+    return {item.name} if item.name else set()
+
+
+def reachable(module: Module) -> set[Module]:
+    found = {module}
+    while more := {used for it in found for used in it.uses} - found:
+        found |= more
+    return found
 
 
 def turn_off_unchanged(programs: list[Program]) -> None:
-    """Makes each unchanged test dead code, which the compiler checks and does not generate."""
-    changed = {module.file for program in programs for module in program.changed}
-    for program in programs:
-        kept = {"::".join(module.path[1:]) for module in program.modules if module.file in changed}
-        for module in program.modules:
-            source = module.file.read_text()
-            # A changed file may use a macro to define its tests.
-            if module.file not in changed and "macro_rules!" not in source:
-                module.file.write_text(without_trials(TEST.sub("", source), kept))
+    """Removes each unchanged test, or makes it dead code."""
+    parts = [it for program in programs for it in program.parts]
+    changed = {(it.module.file, it.item) for program in programs for it in program.changed}
+    names = {item.name for _, item in changed}
+    # A test may call another one, or start it in a process.
+    mentioned = {word for it in parts for word in it.words if word != it.item.name}
+
+    def reduced(file: Path, text: str) -> str:
+        for item in released_items.parse(text):
+            if (file, item) in changed:
+                return text
+            if item.is_test:
+                # The other tests keep the numbers of their lines.
+                return text if item.name in mentioned else "\n" * text.count("\n")
+            if item.code.startswith("proptest!"):
+                return TEST.sub("", text)
+        return without_trials(text, names)
+
+    # A test may also read its own file, or that of another test.
+    read = {name for it in parts for name in re.findall(r'(\w+\.rs)"', it.item.code)}
+    for file in {it.module.file for it in parts}:
+        if file.name not in read:
+            file.write_text("".join(reduced(file, text) for text in released_items.split(file.read_text())))
 
 
-def without_trials(source: str, kept: set[str]) -> str:
-    """Leaves the tests of the `kept` modules in each `trials!` list."""
+def without_trials(source: str, kept: set[str | None]) -> str:
+    """Leaves the tests with the `kept` names in each `trials!` list."""
 
     def shortened(found: re.Match[str]) -> str:
         lines = found[2].splitlines(keepends=True)
-        wanted = [line for line in lines if line.strip().rpartition("::")[0] in kept]
+        wanted = [line for line in lines if line.strip(" ,\n").rpartition("::")[2] in kept]
         # The compiler cannot infer the type of an empty list.
         return found[1] + "".join(wanted or lines[:1])
 
@@ -112,11 +209,15 @@ def link(everything: list[Module]) -> None:
     """Sets `uses` of each module."""
     names = {module: names_for(module) for module in everything}
     for module in everything:
-        source = TRIALS.sub(r"\1", code(module.file))
-        words = set(re.findall(r"\w+", " ".join(IMPORT.findall(source))))
+        words = imported(module.file.read_text())
         # The testkit sees only itself, and a test sees the testkit only by its name.
         visible = [other for other in everything if other.path[0] == module.path[0] or module.path[0] == "crate"]
         module.uses = [other for other in visible if other is module.parent or names[other] & words]
+
+
+@cache
+def imported(source: str) -> set[str]:
+    return set(re.findall(r"\w+", " ".join(IMPORT.findall(TRIALS.sub(r"\1", COMMENT.sub("", source))))))
 
 
 def names_for(module: Module) -> set[str]:
@@ -160,11 +261,38 @@ def without_additions(ours: str, theirs: str) -> str:
 def settings_differ(manifest: Path, root: Path, release: Path, today: Path) -> bool:
     """Returns whether today's manifest may turn off the program at `root`, or give it other features."""
     ours = today / manifest.relative_to(release)
-    return not ours.is_file() or not settings(manifest, root).items() <= settings(ours, root).items()
+    if not ours.is_file():
+        return True
+    before, after = (tomllib.loads(file.read_text()) for file in (manifest, ours))
+    for feature in after.get("features", {}).keys() - before.get("features", {}).keys():
+        if not without_foreign(after["features"][feature]) and only_adds_items(feature, ours.parent, manifest.parent):
+            del after["features"][feature]
+            itself = after.get("dev-dependencies", {}).get(after["package"]["name"], {})
+            if feature in itself.get("features", []):
+                itself["features"].remove(feature)
+    return not settings(before, root).items() <= settings(after, root).items()
 
 
-def settings(manifest: Path, root: Path) -> dict[str, object]:
-    tables = tomllib.loads(manifest.read_text())
+def only_adds_items(feature: str, package: Path, released: Path) -> bool:
+    """Returns whether a feature only turns on items with names that their released files do not have."""
+    condition = f'feature = "{feature}"'
+    gate = re.compile(rf"^#\[cfg\({condition}\)\]\n(?:pub\S* )?(?:mod|fn|struct|enum) (\w+)", re.MULTILINE)
+    for file in package.rglob("*.rs"):
+        source, earlier = file.read_text(), released / file.relative_to(package)
+        gated = gate.findall(source)
+        if len(gated) != source.count(condition):
+            return False
+        if gated and earlier.is_file() and set(gated).intersection(re.findall(r"\w+", code(earlier))):
+            return False
+    return True
+
+
+def without_foreign(enabled: list[str]) -> list[str]:
+    """Leaves the crates and features of ours among those that a feature turns on."""
+    return [it for it in enabled if not re.match(r"(?!(dep:)?synod).*[:/]", it)]
+
+
+def settings(tables: dict[str, Any], root: Path) -> dict[str, object]:
     package = tables["package"]
     program = root.parent.name if root.name == "main.rs" else root.stem
     # Today's library replaces a published one, with its dependencies.
@@ -176,7 +304,10 @@ def settings(manifest: Path, root: Path) -> dict[str, object]:
         for name, entry in parts.get(kind, {}).items()
     }
     return {
-        "features": tables.get("features"),
+        "features": {
+            name: enabled if package.get("publish") is False else without_foreign(enabled)
+            for name, enabled in tables.get("features", {}).items()
+        },
         "autotests": package.get("autotests"),
         "test": [it for it in tables.get("test", []) if it["name"] == program or root.match(it.get("path", "none"))],
         # A further foreign crate changes no test, but a further feature of ours may.

@@ -30,7 +30,11 @@ def submodules(file: Path, *, has_own_directory: bool) -> list[tuple[str, Path, 
 
 def named_paths(file: Path, package: Path, workspace: Path) -> set[Path]:
     """Returns the files and directories that `file` may include or read, except for those that contain it."""
-    source = file.read_text()
+    return paths_in(file.read_text(), file, package, workspace)
+
+
+def paths_in(source: str, file: Path, package: Path, workspace: Path) -> set[Path]:
+    """Returns the `named_paths` of a part of `file`."""
     paths = {normal(file.parent / text) for text in INCLUDED.findall(source)}
     paths |= {normal(base / text) for text in PATH.findall(INCLUDED.sub("", source)) for base in (package, workspace)}
     return {path for path in paths if os.path.exists(path) and path not in file.parents}

@@ -84,20 +84,24 @@ class ReleasedChanges(unittest.TestCase):
     MAIN = "p/tests/it/main.rs"
     TREE: ClassVar = {
         "dev/testkit/src/lib.rs": "pub mod net;\npub mod wait;\n",
-        "dev/testkit/src/net.rs": "use crate::wait::PATIENCE;\n",
-        "dev/testkit/src/wait.rs": "const PATIENCE: u8 = 1;\n",
+        "dev/testkit/src/net.rs": "use crate::wait::PATIENCE;\npub fn port() { PATIENCE }\n",
+        "dev/testkit/src/wait.rs": "pub const PATIENCE: u8 = 1;\n",
         "dev/testkit/Cargo.toml": "[package]\npublish = false\n[dependencies]\nsim = {}\n",
         "docs/page.md": "a page",
-        "p/Cargo.toml": '[package]\n[dev-dependencies]\np = { features = ["tls"] }\n',
-        "p/src/lib.rs": "//! A drawing.\n",
+        "p/Cargo.toml": '[package]\nname = "p"\n[dev-dependencies]\np = { features = ["tls"] }\n[features]\n',
+        "p/src/lib.rs": '//! A drawing.\nconst OLD: bool = cfg!(feature = "old");\n',
         "p/src/main.rs": "mod options;\n",
         "p/src/options.rs": "const PORT: u8 = 1;\n",
         "p/tests/golden.txt": "1",
         MAIN: "mod a;\nmod b;\nmod c;\nmod support;\nfn main() { trials![plain;\n    a::one,\n    b::two,\n] }\n",
-        "p/tests/it/a.rs": "use crate::{support};\n#[test]\nfn one() { assert!(x); }\n",
-        "p/tests/it/b.rs": '#[tokio::test]\nfn two() { synod_testkit::net::port(); read("../docs/page.md"); }\n',
-        "p/tests/it/c.rs": 'impl Rig { fn helper() {} }\ninclude_str!("../../src/lib.rs");\n',
-        "p/tests/it/support.rs": "struct Rig(u8);\n",
+        "p/tests/it/a.rs": (
+            "use crate::{support::{rig as start}};\nuse p::{Ext, x};\n"
+            "#[test]\nfn one() { assert!(x); start(); }\n"
+            '#[test]\nfn text() {\n    drop(\'{\', r#""\n}\n// kept\n"#);\n}\n'
+        ),
+        "p/tests/it/b.rs": 'fn two() { synod_testkit::net::port(); read("../docs/page.md"); }\n',
+        "p/tests/it/c.rs": 'impl Rig { fn helper() {} }\nproptest! {\n    #[test]\n    fn any() { 1; }\n}\n',
+        "p/tests/it/support.rs": 'struct Rig(u8);\npub fn rig() -> Rig { include_str!("../../src/lib.rs") }\n',
     }
 
     def compare(self, file: str, was: str, now: str) -> released_changes.Program:
@@ -110,15 +114,27 @@ class ReleasedChanges(unittest.TestCase):
         return released_changes.compare(release, today, release / "p", release / self.MAIN, [release / "p/src/main.rs"])
 
     def test_an_edit_selects_the_tests_that_it_can_affect(self) -> None:
-        everything = "main a b c support"
+        everything = "one text two any"
+        features = '"tls"] }\n[features]\n'
         for expected, *edit in [
-            ("a", "p/tests/it/a.rs", "assert!(x)", "assert!(!x)"),
-            ("a", "p/tests/it/a.rs", "#[test]", "#[test]\n#[cfg(any())]"),
-            ("a", "p/tests/it/a.rs", self.TREE["p/tests/it/a.rs"], ""),
-            ("a support", "p/tests/it/support.rs", "u8", "u16"),
-            ("a c support", "p/tests/it/c.rs", "{} }", "{ exit() } }"),
-            ("b", "dev/testkit/src/wait.rs", "1", "2"),
-            ("b", "docs/page.md", "a page", "another page"),
+            ("one", "p/tests/it/a.rs", "assert!(x)", "assert!(!x)"),
+            ("one", "p/tests/it/a.rs", "fn one", "#[cfg(any())]\nfn one"),
+            ("one", "p/tests/it/a.rs", "Ext, x", "Ext, other::x"),
+            ("text", "p/tests/it/a.rs", "// kept", "// changed"),
+            ("text", "p/tests/it/a.rs", "use p", "fn drop() {}\nuse p"),
+            ("one text", "p/tests/it/a.rs", "Ext, x", "other::Ext, x"),
+            ("one text", "p/tests/it/a.rs", "Ext, x", "Ext, x, other::*"),
+            ("one text", "p/tests/it/a.rs", "use crate", "#![cfg(any())]\nuse crate"),
+            ("one text", "p/tests/it/a.rs", self.TREE["p/tests/it/a.rs"], ""),
+            ("one", "p/tests/it/support.rs", "u8", "u16"),
+            ("one", "p/tests/it/support.rs", "pub fn", "impl Drop for Rig {}\npub fn"),
+            ("one", "p/tests/it/c.rs", "{} }", "{ exit() } }"),
+            ("one text any", "p/tests/it/c.rs", "1;", "2;"),
+            ("two", "dev/testkit/src/wait.rs", "1", "2"),
+            ("two", "docs/page.md", "a page", "another page"),
+            (everything, self.MAIN, "plain", "ignored"),
+            (everything, "p/Cargo.toml", features, '"tls", "old"] }\n[features]\nold = []'),
+            (everything, "p/Cargo.toml", features, '"tls", "more"] }\n[features]\nmore = ["synod/old"]'),
             (everything, self.MAIN, "mod b;\n", ""),
             (everything, self.MAIN, "mod b;\n", '#[path = "other.rs"]\nmod b;\n'),
             (everything, self.MAIN, "    b::two,\n", ""),
@@ -131,21 +147,39 @@ class ReleasedChanges(unittest.TestCase):
             (everything, "p/Cargo.toml", "[dev", '[[test]]\nname = "x"\npath = "tests/it/main.rs"\ntest = false\n[dev'),
             (everything, "p/Cargo.toml", "[dev", '[target.unix.dev-dependencies]\nsynod-p = { features = ["old"] }\n[dev'),
             (everything, "dev/testkit/Cargo.toml", "{}", '{ features = ["lenient"] }'),
-            ("a c support", "p/src/lib.rs", "drawing", "sketch"),
+            ("one", "p/src/lib.rs", "drawing", "sketch"),
+            ("", "p/Cargo.toml", features, '"tls", "more"] }\n[features]\nmore = ["dep:new"]'),
+            ("", "p/tests/it/a.rs", "x};", "x, New};\n#[test]\nfn new() { New }"),
+            ("", "p/tests/it/support.rs", "pub fn", "pub(crate) fn"),
+            ("", "p/tests/it/support.rs", "pub fn", "fn start() {}\npub fn"),
+            ("", "dev/testkit/src/net.rs", "pub fn", "pub fn new() {}\npub fn"),
             ("", "p/Cargo.toml", "[dev-dependencies]", '[[test]]\nname = "new"\n[dev-dependencies]\nnew = "1"'),
             ("", "p/tests/it/a.rs", "#[test]", "\n/// A comment.\n#[test]"),
             ("", self.MAIN, "mod b;\n", "mod b;\nmod new;\n"),
             ("", self.MAIN, "    b::two,\n", "    b::two,\n    new::three,\n"),
         ]:
             with self.subTest(edit):
-                self.assertEqual(" ".join(module.file.stem for module in self.compare(*edit).changed), expected)
+                code = "".join(it.item.code for it in self.compare(*edit).changed)
+                self.assertEqual(" ".join(name for name in everything.split() if f"fn {name}(" in code), expected)
+
+    def test_a_further_feature_may_only_add_new_names(self) -> None:
+        root = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        for expected, addition in [
+            (True, '#[cfg(feature = "more")]\npub mod more;\n'),
+            (False, '#[cfg(feature = "more")]\nfn stop() {}\n'),
+            (False, '#[cfg(feature = "more")]\nimpl Drop for Node {}\n'),
+            (False, '#[cfg(not(feature = "more"))]\nfn less() {}\n'),
+        ]:
+            write(root, {"release/lib.rs": "fn run() { stop() }\n", "today/lib.rs": addition})
+            with self.subTest(addition):
+                self.assertEqual(released_changes.only_adds_items("more", root / "today", root / "release"), expected)
 
     def test_only_the_changed_tests_stay_on(self) -> None:
         program = self.compare("p/tests/it/b.rs", "port", "address")
         released_changes.turn_off_unchanged([program])
-        main, a, b, *_ = (module.file.read_text() for module in program.modules)
+        main, a, b, c, _ = {it.module: it.module.file.read_text() for it in program.parts}.values()
         self.assertEqual(main, self.TREE[self.MAIN].replace("    a::one,\n", ""))
-        self.assertNotIn("#[test]", a)
+        self.assertNotIn("#[test]", a + c)
         self.assertEqual(b, self.TREE["p/tests/it/b.rs"])
 
 
