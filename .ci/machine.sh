@@ -173,6 +173,15 @@ install_node_redlock() {
     npm install --silent --ignore-scripts --no-audit --no-fund --prefix "$work/npm" redlock@4.2.0 ioredis@5.4.1
 }
 
+# Makes cargo start its tests with TCMalloc, if this machine can have it. Simulations then take less time.
+use_tcmalloc() {
+    local preload=LD_PRELOAD=libtcmalloc_minimal.so.4 runner
+    # The loader complains if it lacks the library.
+    [ -z "$(env "$preload" true 2>&1)" ] || apt_install libtcmalloc-minimal4 || return 0
+    runner=CARGO_TARGET_$(rustc --print host-tuple | tr a-z- A-Z_)_RUNNER
+    export "$runner=${!runner:-} env $preload"
+}
+
 # Installs the programs that tests start. Without root some may be missing; then those tests report themselves as ignored.
 install_programs() {
     if [ "$(id -u)" = 0 ] || sudo -n true 2>/dev/null; then

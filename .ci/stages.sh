@@ -96,8 +96,9 @@ stage_manual() {
 # the tests; what is built here is what is missing. Those that simulate clusters take fewer than they would.
 stage_examples() {
     install_programs
+    cargo build --workspace --examples
     # The examples of hashring measure millions of picks.
-    cargo build --workspace --examples --config profile.dev.package.synod-hashring.opt-level=1
+    cargo build --workspace --example={balance,cache,migrate,policies} --config profile.dev.package.synod-hashring.opt-level=1
     # Apart, so that the feature does not rebuild the crates above synod-node.
     cargo build --workspace --example custom_storage --features synod-node/example-redb
     packages examples | run_examples
@@ -239,10 +240,14 @@ stage_fuzz_inputs() {
 # The explorations, the campaigns and the hunts for planted bugs. This is `cargo long-tests` under the name of the profile `test`.
 # Under another name, cargo builds all foreign crates again.
 stage_long() {
+    use_tcmalloc
     # One unit for each crate lets the compiler inline across modules.
     checked cargo test --workspace --test long --no-fail-fast \
         --config profile.test.opt-level=2 --config profile.test.codegen-units=1 \
-        --config 'profile.test.package."*".opt-level=0'
+        --config 'profile.test.package."*".opt-level=0' -- --show-output
+    # A hunt whose known seed has moved costs time in each run.
+    local log=$work/tests.$BASHPID.log
+    sed -n '/^for tests.long.planted.txt/p' "$log" >>"$work/failures"
 }
 
 # 500 clusters on other seeds, for each campaign that names rare events. So many clusters must reach those events.
