@@ -104,6 +104,9 @@ pub(crate) fn verify(data: &Path, open: Option<OpenStorage>) -> Result<(), Strin
             snapshot.index().0,
             snapshot.size
         ));
+        if snapshot.size == 0 {
+            print_line("the snapshot has no state, so a recovery needs the database of this node");
+        }
     }
     if let Some(torn) = &report.repaired {
         let what = match report.watermark_lost {

@@ -1,12 +1,15 @@
-//! The command `log recover`.
+//! The commands `log recover` and `log verify` in a recovery.
 
 use std::fs;
 use std::time::Duration;
 
+use synod::bytes::Bytes;
+use synod::durable::{Durable, Export, Result, Syncer};
 use synod::lock::{Fence, Locks};
-use synod::{BuiltIn, Protocol, Server, ServerBuilder};
+use synod::{Api, BuiltIn, Context, Protocol, Server, ServerBuilder};
 use synod_testkit::recording::{pack, unpack};
 use synod_testkit::texts::assert_fails;
+use synod_testkit::wait::eventually;
 
 use crate::support::{Cluster, Sum};
 
@@ -98,4 +101,73 @@ fn a_repeated_order_keeps_the_backup_of_a_recovery_that_has_begun() {
     fs::write(&backup, "state").unwrap();
     cluster.says(RECOVER, 0, "becomes a new cluster");
     assert!(backup.exists());
+}
+
+/// A database with a syncer, and without content.
+struct Synced;
+
+impl Api for Synced {
+    type Command = ();
+    type Response = ();
+    type Query = ();
+    type Answer = ();
+}
+
+impl Durable for Synced {
+    fn records(&self) -> Result<Vec<(Vec<u8>, Vec<u8>)>> {
+        Ok(Vec::new())
+    }
+
+    fn begin(&mut self) -> Result<()> {
+        Ok(())
+    }
+
+    fn apply(&mut self, (): (), _: &mut Context<Self>) -> Result<()> {
+        Ok(())
+    }
+
+    fn commit(&mut self, _: &[(Vec<u8>, Option<Bytes>)]) -> Result<()> {
+        Ok(())
+    }
+
+    fn query(&self, (): &()) -> Result<()> {
+        Ok(())
+    }
+
+    fn syncer(&self) -> Result<Option<Syncer>> {
+        Ok(Some(Box::new(|| Ok(1))))
+    }
+
+    fn snapshot(&self) -> Result<Export> {
+        Ok(Box::new(|_| Ok(())))
+    }
+
+    fn restore(&mut self, _: &mut dyn std::io::Read) -> Result<()> {
+        Ok(())
+    }
+
+    fn digest(&self) -> Result<Export> {
+        self.snapshot()
+    }
+}
+
+#[test]
+fn verify_says_that_a_survivor_with_a_marker_needs_its_database() {
+    let cluster = Cluster::new();
+    let start = |n| {
+        let node = cluster
+            .builder(n, 2)
+            .node(|it| it.snapshot_every_entries(5));
+        node.start_durable(Synced)
+    };
+    cluster.runtime.block_on(async {
+        let (server, _peer) = tokio::try_join!(start(0), start(1)).unwrap();
+        eventually(async || {
+            server.client().submit(()).await.unwrap();
+            server.node().report().await.unwrap().snapshot.size_bytes == Some(0)
+        })
+        .await;
+        server.shutdown().await.unwrap();
+    });
+    cluster.says("log verify --data 0", 0, "a recovery needs the database");
 }

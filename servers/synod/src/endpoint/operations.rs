@@ -11,6 +11,7 @@ use super::{Reachability, Readiness};
 use crate::address_book::{AddressBook, Entries};
 use crate::addresses::parse_item;
 use crate::cluster::Cluster;
+use crate::failure::LACKS_DATABASE;
 use crate::files::DataDirectory;
 use crate::membership::Lifecycle;
 use crate::recovery_order::{Order, Step};
@@ -168,6 +169,9 @@ impl Operations {
         let status = report.status;
         if self.may_apply().await == Some(false) {
             return Err("a witness cannot be the survivor; start it as a replica first".into());
+        }
+        if self.readiness.engine.database.is_lost() {
+            return Err(format!("it cannot be the survivor, because {LACKS_DATABASE}").into());
         }
         // The stop would lose the only state that has the latest writes.
         if self.is_directory_gone().await {

@@ -1,5 +1,8 @@
 //! The database as the snapshot, and other costs of a large database.
 
+mod recoveries;
+mod upgrades;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,7 +14,9 @@ use synod_testkit::wait::eventually;
 
 use super::{add, follower, rows, start, submit};
 use crate::fake::{Disk, Fake, Tables};
-use crate::support::{PATIENCE, PROTOCOLS, assert_says, patient, soon, stop_all, wait_for};
+use crate::support::{
+    PATIENCE, PROTOCOLS, assert_says, fails_with, patient, soon, stop_all, wait_for,
+};
 
 /// Three nodes with syncers. Each takes a snapshot after ten entries, and retains none.
 struct Marked {
@@ -98,6 +103,13 @@ impl Marked {
         }
     }
 
+    fn lose_unsynced_commits(&self) {
+        for disk in &self.disks {
+            let contents = &mut *disk.lock();
+            contents.committed = contents.synced.clone();
+        }
+    }
+
     fn count(&self, call: &str) -> usize {
         self.disks.iter().map(|disk| disk.count(call)).sum()
     }
@@ -138,26 +150,29 @@ async fn a_power_cut_of_all_nodes_loses_only_what_the_logs_have() {
             submit(&marked.servers[0], add("y")).await;
             marked.expected += " y";
         }
-        let mut synced = Vec::new();
+        let committed = marked.disks[0].lock().committed.rows.len();
         for (server, disk) in marked.servers.iter().zip(&marked.disks) {
             let status = server.node().status().await.unwrap();
             assert!(status.last.since(status.compacted) >= 20, "{status:?}");
-            synced.push(disk.lock().synced.clone());
+            // The sync never completes.
+            disk.lock().failing = "sync";
+            disk.hold("");
+            _ = server.shutdown().await;
         }
-        marked.disks.iter().for_each(|disk| disk.hold(""));
-        stop_all(&marked.servers).await;
 
+        marked.lose_unsynced_commits();
         for disk in &marked.disks {
-            let contents = &mut *disk.lock();
-            contents.committed = contents.synced.clone();
+            let mut contents = disk.lock();
+            contents.failing = "";
+            assert!(contents.committed.rows.len() < committed);
+            // The only copy of the state has a format that earlier releases refuse.
+            assert_eq!(format(&contents.committed), 3);
         }
         let started = marked.cluster.start(|id, node| {
             configure(node, protocol).start_durable(marked.disks[id as usize - 1].open())
         });
         marked.servers = soon(started).await.unwrap();
         marked.assert_agreement().await;
-        // The only copy of the state has a format that earlier releases refuse.
-        assert!(synced.iter().all(|it| format(it) == 3));
     };
     join_all(PROTOCOLS.map(run)).await;
 }
@@ -170,11 +185,13 @@ async fn a_lost_or_outdated_database_heals_from_the_peers() {
         marked.compact(&[2]).await;
         marked.servers[2].shutdown().await.unwrap();
         marked.disks[2].lock().committed = if is_lost { Tables::default() } else { outdated };
+        let exports = marked.disks[2].count("snapshot");
 
         marked.restart(2).await;
         marked.assert_agreement().await;
         assert_eq!(rows(&marked.servers[2]).await, marked.expected);
         marked.compact(&[2]).await;
+        assert_eq!(marked.disks[2].count("snapshot"), exports, "{protocol}");
     };
     join_all(PROTOCOLS.map(|it| join_all([run(it, true), run(it, false)]))).await;
 }
@@ -264,7 +281,9 @@ async fn without_its_syncer_a_node_returns_to_whole_snapshots() {
 async fn a_failed_sync_stops_the_node_and_compacts_nothing() {
     let marked = Marked::new(Protocol::Raft).await;
     let failing = follower(&marked.servers);
-    marked.disks[failing].lock().failing = "sync";
+    let disk = &marked.disks[failing];
+    disk.lock().failing = "sync";
+    let before = marked.servers[failing].node().status().await.unwrap().last;
     let write = async {
         loop {
             submit(&marked.servers[(failing + 1) % 3], add("x")).await;
@@ -274,6 +293,16 @@ async fn a_failed_sync_stops_the_node_and_compacts_nothing() {
         stopped = soon(marked.servers[failing].stopped()) => assert_says(stopped, "sync fails"),
         () = write => {}
     }
+
+    // Alone and with the default settings, the node takes no further snapshot.
+    disk.lock().failing = "";
+    marked.cluster.isolate(failing as u64 + 1);
+    let server = start(marked.cluster.node(failing as u64 + 1), disk).await;
+    let status = server.node().status().await.unwrap();
+    assert!(
+        status.compacted.max(status.snapshot) <= before,
+        "{status:?}"
+    );
 }
 
 #[tokio::test]
@@ -304,18 +333,24 @@ async fn a_recovery_continues_from_the_database() {
         let node = if id == 1 { survivor() } else { node };
         node.start_durable(disks[id as usize - 1].open())
     });
-    let servers = soon(started).await.unwrap();
+    let mut servers = soon(started).await.unwrap();
     for _ in 0..15 {
         submit(&servers[0], add("x")).await;
     }
     wait_for(servers[0].node(), |it| it.compacted.0 > 5).await;
     let expected = rows(&servers[0]).await;
 
-    servers[1].shutdown().await.unwrap();
+    stop_all(&servers).await;
     cluster.wipe(2);
     let emptied = tokio::spawn(cluster.node(2).start_durable(disks[2].open()));
     let admin = cluster.client().build_admin().unwrap();
-    eventually(async || admin.recover(servers[0].node().node().0).await.is_ok()).await;
+    let id = servers[0].node().node().0;
+    let lost = start(survivor(), &syncing(100)).await;
+    fails_with(async || admin.recover(id).await, "the database is missing").await;
+    lost.shutdown().await.unwrap();
+
+    servers[0] = start(survivor(), &disks[0]).await;
+    eventually(async || admin.recover(id).await.is_ok()).await;
     soon(servers[0].stopped()).await.unwrap();
     assert_eq!(disks[0].count("snapshot"), 0);
 
