@@ -1,5 +1,5 @@
 //! Kills under load, in snapshots and in restores. Each database must then have exactly the
-//! acknowledged commands.
+//! acknowledged commands, and those of one `submit_all` in their order.
 
 use std::cell::{Cell, RefCell};
 use std::path::Path;
@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use rusqlite::Connection;
 use synod::core::Rng;
+use synod::futures::StreamExt as _;
 use synod::futures::future::join_all;
 use synod::{Client, ClientBuilder};
 use synod_sqlite::{Command, Database};
@@ -52,6 +53,8 @@ pub(crate) async fn run(size: Size) {
     let mut cluster = Cluster::start(size.options);
     cluster.ready().await;
     let load = Load::new(&cluster);
+    let admin = ClientBuilder::new("stock", cluster.servers()).build_admin();
+    let admin = admin.unwrap().with_timeout(PHASE_TIMEOUT);
     let whole = size.database_bytes;
     let half = whole / 2;
     let [lagging, snapshotting, replaced] = [(); 3].map(|()| rng.below(3) as usize);
@@ -62,7 +65,17 @@ pub(crate) async fn run(size: Size) {
         .await;
 
     cluster.kill(lagging);
-    let watch = load.reached(&mut cluster, whole);
+    let watch = async {
+        let missed = admin.leader().await.unwrap().committed;
+        load.reached(&mut cluster, whole).await;
+        // A node that can catch up from the log restores nothing.
+        let halfway = missed.0.midpoint(admin.leader().await.unwrap().committed.0);
+        until(async || {
+            let details = admin.details(admin.leader().await.unwrap().node.0).await;
+            details.unwrap().compacted.0 > halfway
+        })
+        .await;
+    };
     load.during("growth without one node", whole, watch).await;
 
     let cue = format!("restore={}", offsets[0]);
@@ -90,8 +103,6 @@ pub(crate) async fn run(size: Size) {
     load.during("kills at the full size", whole, kills).await;
 
     timeout(PHASE_TIMEOUT, cluster.ready()).await.unwrap();
-    let admin = ClientBuilder::new("stock", cluster.servers()).build_admin();
-    let admin = admin.unwrap().with_timeout(PHASE_TIMEOUT);
     admin.verify().await.unwrap();
     (0..3).for_each(|node| cluster.kill(node));
     let mut acknowledged = load.acknowledged.take();
@@ -189,12 +200,20 @@ impl Load {
                 }
             }
         };
+        let in_order = async {
+            while !has_ended.get() {
+                // Only short commands share a frame.
+                let joined = join_all((0..8).map(|_| self.write(DIGITS)));
+                tokio::join!(joined, self.write_in_order(30));
+                sleep(Duration::from_millis(50)).await;
+            }
+        };
         let faults = async {
             faults.await;
             has_ended.set(true);
         };
-        let both = async { tokio::join!(faults, join_all((0..WRITERS).map(&writer))) };
-        timeout(PHASE_TIMEOUT, both).await.expect(name);
+        let all = async { tokio::join!(faults, in_order, join_all((0..WRITERS).map(&writer))) };
+        timeout(PHASE_TIMEOUT, all).await.expect(name);
         println!("{name}: {:.1?}", began.elapsed());
     }
 
@@ -208,10 +227,23 @@ impl Load {
 
     async fn write(&self, bytes: usize) {
         let number = self.next.replace(self.next.get() + 1);
-        let note = format!("{number:0DIGITS$}{}", "x".repeat(bytes - DIGITS));
-        let response = self.client.submit(Command::Move("bolts".into(), 1, note));
+        let response = self.client.submit(command(number, bytes));
         let id = response.await.unwrap().unwrap();
         self.acknowledged.borrow_mut().push((id, number));
         self.bytes.set(self.bytes.get() + bytes);
     }
+
+    async fn write_in_order(&self, count: i64) {
+        let first = self.next.replace(self.next.get() + count);
+        let commands = (first..first + count).map(|number| command(number, DIGITS));
+        let results = self.client.submit_all(commands);
+        let ids: Vec<_> = results.map(|it| it.unwrap().unwrap()).collect().await;
+        assert!(ids.len() as i64 == count && ids.is_sorted(), "{ids:?}");
+        (self.acknowledged.borrow_mut()).extend(ids.into_iter().zip(first..));
+    }
+}
+
+fn command(number: i64, note_bytes: usize) -> Command {
+    let note = format!("{number:0DIGITS$}{}", "x".repeat(note_bytes - DIGITS));
+    Command::Move("bolts".into(), 1, note)
 }
