@@ -335,11 +335,14 @@ impl Machine for MultiPaxos {
         }
         self.election.is_busy(peer);
         match &mut self.role {
-            Role::Follower(follower) if self.node.replica.leader == Some(peer) => {
-                follower.on_receiving(&mut self.node);
+            Role::Follower(follower) => {
+                follower.fetching.on_receiving(&self.node);
+                if self.node.replica.leader == Some(peer) {
+                    follower.on_receiving(&mut self.node);
+                }
             }
             Role::Leader(leader) => leader.on_receiving(&self.node, peer),
-            Role::Follower(_) | Role::Candidate(_) => {}
+            Role::Candidate(_) => {}
         }
     }
 

@@ -6,7 +6,7 @@ use synod_core::machine::{Backoff, ShortQueue};
 use synod_core::replication::{LinkWindow, Round};
 use synod_core::{Instant, LogIndex, NodeId};
 
-use super::SlotSet;
+use super::{Config, SlotSet};
 
 /// One peer of a leader.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
@@ -168,6 +168,15 @@ impl Peer {
         let mut flights = self.in_flight.iter();
         let flight = flights.find(|flight| (flight.first..=flight.last).contains(&at));
         flight.map(|flight| flight.last)
+    }
+
+    /// Returns whether a heartbeat must precede entries of `bytes`, as the first message on a link.
+    /// Only a short message measures the latency. Without it, the window would take the round trip
+    /// of a long link for a queue, and shrink to one entry for good.
+    pub(crate) fn needs_probe(&self, bytes: usize, config: &Config) -> bool {
+        bytes > 4 << 10
+            && self.window.wants_round(bytes)
+            && self.window == LinkWindow::new(config.heartbeat_delay())
     }
 
     /// Notes that entries in these slots were sent.

@@ -86,6 +86,8 @@ struct Request {
     after: LogIndex,
     through: LogIndex,
     until: Instant,
+    /// The time at which the request is late even on a busy link.
+    latest: Instant,
 }
 
 impl Window {
@@ -117,6 +119,15 @@ impl Window {
     /// Returns when the first answer is late.
     pub(crate) fn deadline(&self) -> Option<Instant> {
         self.asked.iter().map(|asked| asked.until).min()
+    }
+
+    /// Waits longer for the answers, because a long message is arriving. On a slow link, each
+    /// repeated request would add a copy to the queue, and make the next answer later still.
+    pub(crate) fn on_receiving(&mut self, node: &Node) {
+        let until = node.replica.now + node.config.timing.round.saturating_mul(2);
+        for asked in &mut self.asked {
+            asked.until = until.min(asked.latest);
+        }
     }
 
     /// Gives up late requests.
@@ -223,6 +234,7 @@ impl Window {
             after,
             through,
             until: node.replica.now + timeout,
+            latest: node.replica.now + timeout.saturating_mul(16),
         });
     }
 

@@ -106,6 +106,10 @@ impl Leader {
                 break;
             };
             let (first, last, bytes) = (entries.first(), entries.last(), entries.weight());
+            if peer.needs_probe(bytes, &node.config) {
+                let none = Entries::empty(node.replica.log.sealed().next(), self.ballot.stamp());
+                send(node, peer, none, pushed, round);
+            }
             send(node, peer, entries, pushed, round);
             peer.sent((first, last), bytes, node.replica.now);
         }
