@@ -106,7 +106,7 @@ impl Handle {
     /// ([`Refusal::NotASessionCommand`]).
     pub fn propose(&self, command: Bytes) -> Proposal {
         if !self.shared.sessions.accepts(&command) {
-            return Proposal::new(Err(self.not_a_session_command(command)));
+            return Proposal::new(Err(not_a_session_command(command)));
         }
         self.propose_accepted(command, Request::Propose)
     }
@@ -134,7 +134,7 @@ impl Handle {
         let commands: Vec<Bytes> = commands.into_iter().collect();
         if !commands.iter().all(|c| self.shared.sessions.accepts(c)) {
             let commands = commands.into_iter();
-            let failed = commands.map(|command| Err(self.not_a_session_command(command)));
+            let failed = commands.map(|command| Err(not_a_session_command(command)));
             return Proposals::failed(failed.collect());
         }
         self.propose_many_accepted(commands)
@@ -366,15 +366,6 @@ impl Handle {
         self.shared.status.ended().await;
     }
 
-    fn not_a_session_command(&self, command: Bytes) -> ProposeError {
-        let rejected = Rejected {
-            command: Some(command),
-            leader: None,
-            refusal: Refusal::NotASessionCommand,
-        };
-        rejected.into()
-    }
-
     fn not_proposed(&self, full: Full, command: Option<Bytes>) -> ProposeError {
         self.rejected(full, command)
             .map_or(ProposeError::Stopped, ProposeError::from)
@@ -453,4 +444,13 @@ async fn request_transfer<T>(
             None => TransferError::Stopped,
         }),
     }
+}
+
+fn not_a_session_command(command: Bytes) -> ProposeError {
+    let rejected = Rejected {
+        command: Some(command),
+        leader: None,
+        refusal: Refusal::NotASessionCommand,
+    };
+    rejected.into()
 }

@@ -90,7 +90,7 @@ impl Handle {
             )),
             Err(error) => write_failed(error),
         };
-        self.respond(request.id, request.attempt, answer)
+        respond(self, request.id, request.attempt, answer)
     }
 
     /// Answers a client's request as [`serve`](Self::serve) does, at the given time in ms since the
@@ -146,15 +146,6 @@ impl Handle {
         numbers.into_iter().zip(results).map(respond).collect()
     }
 
-    fn respond(&self, id: RequestId, attempt: u32, answer: ClientAnswer) -> ClientResponse {
-        ClientResponse {
-            id,
-            attempt,
-            leader: self.leader(),
-            answer,
-        }
-    }
-
     /// Returns the index that a read at `level` must see. At [`ReadLevel::Linearizable`] it covers every write that any
     /// node acknowledged before the call, so this node has caught up when its
     /// [`Status::applied`](synod_core::Status::applied) reaches it. Its own commit index grows only with its log.
@@ -170,6 +161,15 @@ impl Handle {
         let answer = self.shared.inbox.ask(Cost::ONE, request);
         let answer = answer.map_err(|full| self.not_read(full))?;
         answer.await.ok_or(ReadError::Stopped)?
+    }
+}
+
+fn respond(node: &Handle, id: RequestId, attempt: u32, answer: ClientAnswer) -> ClientResponse {
+    ClientResponse {
+        id,
+        attempt,
+        leader: node.leader(),
+        answer,
     }
 }
 
@@ -204,7 +204,7 @@ impl Submitted {
                 }
                 Self::Refused(why) => ClientAnswer::Refused((*why).into()),
             };
-            Poll::Ready(node.respond(id, attempt, answer))
+            Poll::Ready(respond(node, id, attempt, answer))
         })
     }
 }

@@ -113,8 +113,11 @@ impl<L: ReplicatedLog> Service<'_, L> {
         // A storage keeps only a snapshot that is newer than its last one.
         let is_possible = || self.applied > log.status().snapshot && !self.budget.awaits_retry();
         let can_mend = || is_possible() && !self.budget.has_failed() && !self.schedule.is_held();
+        let lacks_copy = self.markers.is_alone && self.snapshots.size == 0;
         // An export ignores a hold, or two restarted nodes could wait for each other.
-        if self.snapshots.is_requested() || self.markers.is_export_due() && is_possible() {
+        if self.snapshots.is_requested()
+            || (self.markers.is_export_due() || lacks_copy) && is_possible()
+        {
             Some(Reason::Request)
         } else if self.budget.needs_snapshot(sending) || self.repair.begins_snapshot(now, can_mend)
         {

@@ -34,15 +34,20 @@ pub(super) struct Markers {
     exports: u32,
     last_exported: LogIndex,
     fresh_until: Instant,
+    /// Whether the node has no peer, and a snapshot that may be a marker from a time with peers.
+    pub(super) is_alone: bool,
 }
 
 impl Markers {
     /// Returns the size of the state, if a regular snapshot may be a marker. A node without peers
     /// takes whole ones, because nothing else could replace its database.
-    pub(super) fn state_bytes(&self, status: impl FnOnce() -> Status) -> Option<u64> {
+    pub(super) fn state_bytes(&mut self, status: impl FnOnce() -> Status) -> Option<u64> {
         let bytes = self.database.as_ref()?.size_bytes()?;
         let status = status();
-        (status.voters.len() + status.learners.len() > 1).then_some(bytes)
+        let has_peers = status.voters.len() + status.learners.len() > 1;
+        self.is_alone =
+            status.voters == [status.node] && !has_peers && status.snapshot > LogIndex::START;
+        has_peers.then_some(bytes)
     }
 
     /// Returns whether each marker ends in a whole snapshot, as with a witness.

@@ -325,6 +325,15 @@ async fn a_node_without_peers_and_one_with_a_witness_store_whole_snapshots() {
 }
 
 #[tokio::test]
+async fn a_node_whose_last_peer_is_removed_replaces_its_marker() {
+    let marked = Marked::found(MemoryCluster::new(2), Protocol::Raft, 100).await;
+    let admin = marked.cluster.client().build_admin().unwrap();
+    admin.with_timeout(PATIENCE).remove(2).await.unwrap();
+    let node = marked.servers[0].node();
+    eventually(async || node.report().await.unwrap().snapshot.size_bytes > Some(0)).await;
+}
+
+#[tokio::test]
 async fn a_recovery_continues_from_the_database() {
     let (root, cluster) = (tempfile::tempdir().unwrap(), MemoryCluster::named(2));
     let survivor = || configure(cluster.node(1).data(root.path()), Protocol::Raft);
