@@ -47,6 +47,7 @@
 //! ```
 
 // Only `generation`, `journal` and `store` know the engine, apart from the type of its bytes.
+mod gaps;
 mod generation;
 mod journal;
 mod key;

@@ -17,6 +17,7 @@ use fjall::{AnyTree, Guard, Readable as _, Slice, Snapshot};
 use synod_core::{Decode as _, Encode as _};
 use synod_store::system::sync_directory;
 
+use super::gaps::Gaps;
 use super::generation::{Fault, Generation, Lock, Result};
 use super::merge::Row;
 use crate::runtime::lock;
@@ -52,6 +53,7 @@ pub(super) struct Frozen {
     snapshot: Snapshot,
     generation: Arc<Generation>,
     pub(super) totals: Totals,
+    gaps: Gaps,
 }
 
 /// The open tables, which one thread writes and any thread reads.
@@ -62,6 +64,7 @@ struct Committed {
     before: Option<Snapshot>,
     generation: Arc<Generation>,
     totals: Totals,
+    gaps: Gaps,
 }
 
 impl Store {
@@ -100,6 +103,7 @@ impl Store {
             before: None,
             generation: Arc::new(generation),
             totals,
+            gaps: Gaps::default(),
         })))
     }
 
@@ -109,11 +113,13 @@ impl Store {
             before,
             generation,
             totals,
+            gaps,
         } = &*lock(&self.0);
         Frozen {
             snapshot: (before.clone()).unwrap_or_else(|| generation.database.snapshot()),
             generation: Arc::clone(generation),
             totals: *totals,
+            gaps: gaps.clone(),
         }
     }
 
@@ -136,6 +142,7 @@ impl Store {
     ) -> Result<()> {
         let (generation, mut totals) = (Arc::clone(&base.generation), base.totals);
         let (keyspace, mut batch) = (&generation.keyspace, generation.database.batch());
+        let gaps = base.gaps.after(&writes);
         for (key, value) in writes {
             base.get(&key)?.inspect(|old| totals.remove(&key, old));
             match value {
@@ -169,6 +176,7 @@ impl Store {
             before,
             generation,
             totals,
+            gaps,
         };
         Ok(())
     }
@@ -198,6 +206,7 @@ impl Store {
             snapshot: generation.database.snapshot(),
             generation: Arc::new(generation),
             totals,
+            gaps: Gaps::default(),
         })
     }
 }
@@ -215,9 +224,11 @@ impl Frozen {
         &self,
         keys: Range<Vec<u8>>,
     ) -> impl DoubleEndedIterator<Item = Result<Row>> + use<> {
-        self.snapshot
-            .range(&self.generation.keyspace, keys)
-            .map(row)
+        self.gaps.skip(keys, |keys| {
+            self.snapshot
+                .range(&self.generation.keyspace, keys)
+                .map(row)
+        })
     }
 
     /// Returns all rows, and then an error if they do not have their totals. The engine checks the
