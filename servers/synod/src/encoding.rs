@@ -245,11 +245,6 @@ pub(crate) fn decode_result<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Enco
     }
 }
 
-#[cfg(feature = "test")]
-pub(crate) const fn is_failure(answer: &[u8]) -> bool {
-    matches!(answer, [FAILURE, ..])
-}
-
 /// Returns whether an answer says that the node could not decode its query.
 pub(crate) fn is_undecodable(answer: &[u8]) -> bool {
     matches!(answer, [FAILURE, why @ ..] if why.starts_with(CANNOT_DECODE.as_bytes()))

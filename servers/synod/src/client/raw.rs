@@ -17,6 +17,7 @@ use super::directory::Replacement;
 use super::sessions::{Counted, SESSIONS, Sessions};
 use crate::builtin::BuiltIn;
 use crate::encoding::is_undecodable;
+use crate::engine::FeedPage;
 use crate::error::RequestError;
 use crate::runtime::{fresh_seed, lock};
 use crate::wire::{Call, LONG_POLL, MAX_PAYLOAD, RecentQuery, digest, excess};
@@ -334,8 +335,9 @@ impl RawClient {
         let mut until = runtime.now() + wait + self.timeout;
         let mut timeouts = 0;
         let mut failures = 0;
-        // The answer of a node that cannot decode the query, and the nodes that are not asked again.
-        let mut undecodable = None;
+        // The answer of a node that lacks the query or the page of the feed, and the nodes that are
+        // not asked again.
+        let mut fallback = None;
         let mut skipped = Vec::new();
         while runtime.now() < until {
             route.check_running()?;
@@ -352,7 +354,7 @@ impl RawClient {
                 .take(nodes.len())
                 .map(|it| it % nodes.len());
             let Some(at) = turns.find(|at| !skipped.contains(&nodes[*at])) else {
-                return Ok(undecodable.expect("no node is skipped before"));
+                return Ok(fallback.expect("no node is skipped before"));
             };
             let alive = Arc::default();
             let call = Call::Recent(asked);
@@ -374,8 +376,11 @@ impl RawClient {
                 replica.store(at, Relaxed);
             }
             match response.map(|response| response.answer) {
-                Some(ClientAnswer::Read { response, .. }) if self.is_unknown_query(&response) => {
-                    undecodable = Some(response);
+                Some(ClientAnswer::Read { response, .. })
+                    if self.is_unknown_query(&response)
+                        || self.is_typed && FeedPage::is_missing(&query, &response) =>
+                {
+                    fallback = Some(response);
                     skipped.push(nodes[at]);
                 }
                 Some(ClientAnswer::Read { index, response }) => {
@@ -397,7 +402,10 @@ impl RawClient {
                         route.refresh();
                     }
                     // A watch that has had an answer waits for the node that knows its query.
-                    if undecodable.is_some() && !waits {
+                    if fallback
+                        .as_ref()
+                        .is_some_and(|it| !waits || !is_undecodable(it))
+                    {
                         skipped.push(nodes[at]);
                     }
                     replica.store(at + 1, Relaxed);

@@ -4,9 +4,9 @@ use std::pin::pin;
 use std::sync::Mutex;
 use std::time::Duration;
 
-use futures::StreamExt as _;
 use futures::channel::mpsc::UnboundedReceiver;
 use futures::future::{join, join_all, select};
+use futures::{FutureExt as _, StreamExt as _};
 use synod_core::client::ClientAnswer;
 use synod_core::{Clock as _, Instant, LogIndex, ReadLevel, SessionToken};
 use synod_node::ReadResponse;
@@ -105,6 +105,10 @@ pub(crate) async fn evaluate_watches(endpoint: &Endpoint) {
             .await
             .is_some()
         {
+            // A follower gathers its entries for some ms, unless a task waits for its status.
+            // One poll registers that wait, and no status then wakes this task.
+            let mut wait = pin!(endpoint.node.wait_for_status(|_| false, LONG_POLL));
+            _ = wait.as_mut().now_or_never();
             endpoint.runtime.sleep(LONG_POLL).await;
             engine.watch(|it| it.sweep(endpoint.runtime.now()));
         }

@@ -132,10 +132,15 @@ impl Engine {
         let freeze = || -> durable::Result<_> {
             let services = lock(&self.shared.services).checkpoint()?;
             let must_read = std::mem::take(&mut self.shared.lock().comparisons.must_read);
-            Ok(match self.app.quick_digest()?.filter(|_| !must_read) {
-                Some(digest) => (services, Some(Bytes::from(digest).into())),
-                None => (services, self.app.comparable_bytes(warn)?),
-            })
+            let data = match self.app.quick_digest()? {
+                Some(kept) if !must_read => Some(Bytes::from(kept).into()),
+                Some(kept) => self
+                    .app
+                    .comparable_bytes(warn)?
+                    .map(|read| checked(&self.shared, read, kept)),
+                None => self.app.comparable_bytes(warn)?,
+            };
+            Ok((services, data))
         };
         let (services, data) = self.shared.freezing(Freeze::Digest, freeze)?;
         let data = data.ok_or("its state machine has no `comparable_bytes`")?;
@@ -241,6 +246,15 @@ impl Engine {
         Ok(false)
     }
 
+    /// Treats the database as one that has applied no entry, so that the node replaces its content
+    /// by the snapshot.
+    pub(crate) fn disregard_database(&mut self) {
+        self.stored = LogIndex::START;
+        let mut queries = lock(&self.shared.queries);
+        queries.committed = LogIndex::START;
+        queries.committing = LogIndex::START;
+    }
+
     /// Handles a marker that the node restores, because the database is behind it.
     pub(super) fn lose_database(&mut self) -> durable::Result<()> {
         if !self.shared.is_durable || self.node.is_none() || !self.options.may_block {
@@ -257,7 +271,10 @@ impl Engine {
 
     /// Refuses a donor that is known to lack the first content of this database.
     fn check_donor(&self, donor: &Records) -> durable::Result<()> {
-        let origins = self.shared.lock().records.origins();
+        let origins = {
+            let records = &self.shared.lock().records;
+            records.own_origin().zip(records.origin())
+        };
         if let Some((own, cluster)) = origins
             && let Some(warning) = own.check_donor(cluster, donor.falls_short_of_origin())?
         {
@@ -273,6 +290,21 @@ impl Engine {
             Batch::None | Batch::Open | Batch::Restored | Batch::Failed(_) => Ok(()),
         }
     }
+}
+
+/// Passes on the digest from a pass over all data, and warns if it is not the quick one. The
+/// operator would otherwise look for the cause of the difference in `apply`.
+fn checked(shared: &Arc<Shared>, read: Chunks, kept: Vec<u8>) -> Chunks {
+    let shared = Arc::downgrade(shared);
+    Chunks::new(std::iter::once_with(move || {
+        let read = read.collect_bytes()?;
+        if let Some(shared) = shared.upgrade().filter(|_| read != kept) {
+            let text = "has a damaged database, whose data no longer has its digest; if the other \
+                        nodes agree, stop this one, move its database aside, and start it";
+            shared.tell(News::Warning(text.into()));
+        }
+        Ok(read)
+    }))
 }
 
 /// Hashes a frozen state. This blocks, and gives up when the node has ended.

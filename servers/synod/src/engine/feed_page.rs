@@ -33,6 +33,15 @@ impl FeedPage {
         LogIndex::decode_all(query.slice_ref(query.strip_prefix(&PREFIX)?)).ok()
     }
 
+    /// Returns whether an answer says that its node does not have the page of this query.
+    pub(crate) fn is_missing(query: &Bytes, answer: &Bytes) -> bool {
+        query.starts_with(&PREFIX)
+            && matches!(
+                Self::decode_all(answer.clone()),
+                Ok(Self::Expired(_) | Self::Off)
+            )
+    }
+
     pub(super) fn read(records: &Records, mut from: LogIndex) -> Self {
         if let Some(first) = records
             .feed_start()

@@ -123,7 +123,10 @@ pub(super) fn run(
     if took >= SLOW_QUERY {
         queries.last_slow = Some(Instant::now());
         let is_old = |warning: Instant| warning.elapsed() >= WARNING_PAUSE;
-        if !queries.has_views && queries.last_warning.is_none_or(is_old) {
+        if !queries.has_views
+            && FeedPage::start(query).is_none()
+            && queries.last_warning.is_none_or(is_old)
+        {
             queries.last_warning = queries.last_slow;
             let query = describe(query);
             on.tell(News::Warning(format!(

@@ -107,14 +107,10 @@ impl Records {
         self.all.contains_key(&b"l"[..]) || self.origins_are(Origin::falls_short)
     }
 
-    /// Returns the origins of this database and of the cluster.
-    pub(super) fn origins(&self) -> Option<(Origin, Origin)> {
-        self.own_origin().zip(self.origin())
-    }
-
-    /// Returns whether these origins have this relation.
+    /// Returns whether the origins of this database and of the cluster have this relation.
     pub(super) fn origins_are(&self, how: fn(Origin, Origin) -> bool) -> bool {
-        self.origins()
+        self.own_origin()
+            .zip(self.origin())
             .is_some_and(|(own, cluster)| how(own, cluster))
     }
 

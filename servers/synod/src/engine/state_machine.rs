@@ -74,3 +74,12 @@ impl StateMachine for Engine {
         self.app.comparable_bytes(Box::new(drop)).map_err(flatten)
     }
 }
+
+impl Drop for Engine {
+    fn drop(&mut self) {
+        // A frozen state may hold a transaction of the database.
+        self.shared.lock().comparisons.frozen.clear();
+        *lock(&self.shared.database.syncer) = None;
+        self.shared.change(|state| state.has_ended = true);
+    }
+}

@@ -29,19 +29,8 @@ impl Records {
         // The next tick may have been measured before this command.
         let start = || self.served().saturating_add(millis(LONGEST_TICK));
         let lease = of_kind(true).map(|it| (start().saturating_add(it.due - now), it));
-        self.replace(LEASES, name, lease);
-        self.replace(TIMERS, name, of_kind(false).map(|it| (it.due, it)));
-    }
-
-    fn replace(&mut self, (by_name, by_time): Kinds, name: &[u8], new: Option<(u64, &Timer)>) {
-        let by_name = [&[by_name], name].concat();
-        if let Some(due) = self.get(&by_name) {
-            self.set(key(by_time, due, name), None);
-        }
-        self.set(by_name, new.map(|(due, _)| due.to_bytes()));
-        if let Some((due, timer)) = new {
-            self.set(key(by_time, due, name), Some(timer.command.clone()));
-        }
+        replace(self, LEASES, name, lease);
+        replace(self, TIMERS, name, of_kind(false).map(|it| (it.due, it)));
     }
 
     /// Returns the time, the name and the command of each timer, the earliest first.
@@ -61,12 +50,6 @@ impl Records {
         leases.chain(self.timers().take_while(move |(due, ..)| *due <= now))
     }
 
-    /// Returns the time of the cluster at which the leader must write the next entry for timers.
-    pub(crate) fn next_timer_entry(&self) -> Option<u64> {
-        let at_once = self.due(0).next().map(|_| 0);
-        at_once.or_else(|| Some(self.timers().next()?.0))
-    }
-
     /// Applies an entry for timers. Removes the first one that is due, and returns its command.
     pub(super) fn take_timer(&mut self, now: u64) -> Option<Bytes> {
         let (_, name, command) = self.due(now).next()?;
@@ -83,5 +66,21 @@ impl Records {
     /// Returns the served time, in ms.
     pub(crate) fn served(&self) -> u64 {
         self.get(SERVED).unwrap_or(0)
+    }
+}
+
+fn replace(
+    records: &mut Records,
+    (by_name, by_time): Kinds,
+    name: &[u8],
+    new: Option<(u64, &Timer)>,
+) {
+    let by_name = [&[by_name], name].concat();
+    if let Some(due) = records.get(&by_name) {
+        records.set(key(by_time, due, name), None);
+    }
+    records.set(by_name, new.map(|(due, _)| due.to_bytes()));
+    if let Some((due, timer)) = new {
+        records.set(key(by_time, due, name), Some(timer.command.clone()));
     }
 }

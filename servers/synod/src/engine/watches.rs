@@ -12,6 +12,7 @@ use futures::channel::{mpsc, oneshot};
 use synod_core::{Instant, LogIndex};
 use synod_node::ReadResponse;
 
+use super::feed_page::FeedPage;
 use super::interests::{Interests, Keys, bounded};
 use crate::watch::{self, only};
 use crate::wire::{LONG_POLL, SLOW_QUERY, digest};
@@ -235,6 +236,8 @@ impl Watches {
             let query = Bytes::copy_from_slice(query);
             self.ids.insert(query.clone(), id);
             Watch {
+                // A page is known to be cheap, so it need not wait behind slow queries.
+                lane: FeedPage::start(&query).map_or(Lane::Resumed, |_| Lane::Concerned),
                 query,
                 ..Watch::default()
             }

@@ -264,7 +264,11 @@ async fn raise_version(endpoint: &Endpoint) {
 async fn fire_timers(endpoint: &Endpoint) {
     let task = Task::start("timers", endpoint.node.node().0);
     let (gate, runtime) = (&endpoint.gate, &endpoint.runtime);
-    let earliest = |state: &mut State| state.records.next_timer_entry();
+    let earliest = |state: &mut State| {
+        // A lease that is due waits for no time of the cluster.
+        let at_once = state.records.due(0).next().map(|_| 0);
+        at_once.or_else(|| Some(state.records.timers().next()?.0))
+    };
     while let Some(next) = gate.engine.wait(earliest).await {
         // Another server may have a faster clock.
         let now = endpoint.node.session_time().max(gate.engine.clock());

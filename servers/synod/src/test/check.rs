@@ -144,7 +144,8 @@ pub fn check_with<S: Replicated<Command: Debug, Response: Debug>>(
 ///
 /// # Panics
 ///
-/// As [`check`], and at an error of the database.
+/// As [`check`], and at an error of the database or of a query. A database that is dropped must keep
+/// the commit of a restore.
 #[track_caller]
 pub fn check_durable<D: Durable<Command: Debug, Response: Debug>>(
     seed: u64,
@@ -287,6 +288,10 @@ fn shrink(replay: Replay<'_>, mut failure: Failure, repeats: usize) -> Failure {
     // Twice, because the next second may begin during one attempt.
     let is_prompt = (0..2).all(|_| find(replay, repeated(failure.steps.clone()), BRIEF).is_some());
     let delay = if is_prompt { BRIEF } else { LONG };
+    // If the time runs out, the hint must not blame a fault that the failure does not need.
+    let mut calm = failure.steps.clone();
+    calm.retain(|step| !matches!(step, Step::Fault(..)));
+    failure = find(replay, [calm], delay).unwrap_or(failure);
     let mut size = failure.steps.len() / 2;
     while size > 0 {
         let steps = &failure.steps;

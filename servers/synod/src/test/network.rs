@@ -99,7 +99,7 @@ fn violation(rule: &'static str, error: &dyn Error) -> Violation {
 }
 
 /// One end writes and closes. The other end answers before it reads the end, because a WebSocket
-/// can send nothing afterwards. No node needs to.
+/// can send nothing afterwards. Only the renewal of a connection without TLS needs more.
 async fn closes((caller, _): &Host, (listener, address): &Host) -> Checked {
     let question = vec![7; 1 << 20];
     let ask = async {

@@ -24,6 +24,7 @@ enum Habit {
     FreezesLate,
     ResumesRestore,
     RestoresInPlace,
+    FailsQueries,
 }
 
 #[derive(Clone, Default)]
@@ -83,12 +84,15 @@ impl Durable for Database {
 
     fn query(&self, (): &()) -> Result<Self::Answer> {
         assert!(self.transaction.is_none());
+        if self.habit == Habit::FailsQueries {
+            return Err("no such table".into());
+        }
         Ok(self.file.lock().unwrap().rows.clone())
     }
 
     fn snapshot(&self) -> Result<Export> {
         let (habit, file) = (self.habit, self.file.clone());
-        let mut rows = self.query(&())?;
+        let mut rows = file.lock().unwrap().rows.clone();
         Ok(Box::new(move |out| {
             match habit {
                 Habit::ForgetsTable => rows.retain(|key, _| key % 2 == 0),
@@ -166,6 +170,7 @@ fn each_planted_mistake_is_found_in_a_few_steps() {
         (Habit::FreezesLate, "`snapshot` must freeze the data"),
         (Habit::ResumesRestore, "an earlier call in its transaction"),
         (Habit::RestoresInPlace, "the old data must stay"),
+        (Habit::FailsQueries, "no such table"),
     ] {
         let panic = catch_unwind(|| check(habit)).expect_err(text);
         let report = panic.downcast_ref::<String>().unwrap();

@@ -427,7 +427,8 @@ async fn verify_finds_a_rotten_row_and_a_repair_replaces_it() {
     }
     assert_eq!(flipped, 1);
 
-    servers[2] = start(node(3), &directory(3)).await;
+    let log = crate::pods::Log::default();
+    servers[2] = start(log.of(node(3), 3), &directory(3)).await;
     servers[2].ready(PATIENCE).await.unwrap();
     assert_says(servers[2].client().query(&ALL).await, "damaged");
     let admin = cluster.client().build_admin().unwrap();
@@ -435,6 +436,8 @@ async fn verify_finds_a_rotten_row_and_a_repair_replaces_it() {
         admin.with_timeout(PATIENCE).verify().await,
         Err(AdminError::Diverged(found)) if found.minority() == [NodeId(3)]
     ));
+    log.says(&["has a damaged database"]).await;
+    log.says(&["asks for the state of node"]).await;
     eventually(async || {
         servers[2]
             .client()

@@ -308,6 +308,19 @@ async fn the_feed_of_a_client_has_the_errors_of_that_of_a_server() {
     }
 }
 
+#[tokio::test]
+async fn a_client_finds_the_only_node_that_still_has_its_part_of_the_feed() {
+    let cluster = MemoryCluster::new(3);
+    let bytes = |node| [0, 1, 1000][node as usize - 1];
+    let started = cluster.start(|id, node| node.keep_feed(bytes(id)).start(Board::default()));
+    let _servers = soon(started).await.unwrap();
+    for value in 0..5 {
+        let client = client::<Board>(&cluster);
+        client.submit(set("k", value)).await.unwrap();
+        eventually(async || client.feed(LogIndex::START).next().await.unwrap().is_ok()).await;
+    }
+}
+
 /// A release whose queries and answers have so many variants.
 #[derive(Default, Serialize, Deserialize)]
 struct Release<const VARIANTS: u8>;

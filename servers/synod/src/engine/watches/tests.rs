@@ -130,9 +130,11 @@ fn the_long_polls_of_an_idle_watch_queue_one_check() {
     for poll in 1..10 {
         watches.join(&query, waiter(), Instant::START + LONG_POLL * poll);
     }
+    watches.join(&FeedPage::query(LogIndex(1)), waiter(), Instant::START);
     let queued = lanes
         .each_mut()
         .map(|it| std::iter::from_fn(|| it.next().now_or_never()).count());
-    // Nor does a resumed watch get into the first lane, which has no bounded share.
-    assert_eq!(queued, [0, 1, 0, 1, 0]);
+    // Nor does a resumed watch get into the first lane, which has no bounded share, and the feed
+    // does not wait behind it.
+    assert_eq!(queued, [0, 1, 1, 1, 0]);
 }

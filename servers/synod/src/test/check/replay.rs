@@ -115,12 +115,12 @@ where
                 None => engine.query(query),
             };
             let answer = || decode_result::<S::Answer>(&bytes);
-            // The query of a database may fail, as at a table of a later version.
-            let may_fail = engine.shared.is_durable && !has_panicked();
-            return match answer() {
-                Err(why) if may_fail && encoding::is_failure(&bytes) => Ok((0, why.to_string())),
-                _ => Ok((digest(answer)?, describe(&bytes))),
-            };
+            // The query of a database may need a table of a later version.
+            if engine.shared.is_durable && engine.shared.version() < S::VERSION && answer().is_err()
+            {
+                return Ok((0, "an error".into()));
+            }
+            return Ok((digest(answer)?, describe(&bytes)));
         }
         &Step::Upgrade(common @ first) => own(now, Control::Upgrade { common, first }.to_bytes()),
         Step::Wait(ms) => own(now + ms, Bytes::new()),
@@ -168,10 +168,6 @@ fn digest<T: Serialize + DeserializeOwned>(
 ) -> Result<u64> {
     let survey = Survey::of(&output()?, encoding::digest)?;
     Ok(survey.settle(output, encoding::digest)?.0)
-}
-
-fn has_panicked() -> bool {
-    PANICKED.with_borrow(|text| text.as_ref().is_some_and(|it| !it.is_empty()))
 }
 
 /// Catches a panic without printing it, because shrinking repeats it hundreds of times.
