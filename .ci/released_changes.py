@@ -128,6 +128,7 @@ def with_users(edited: set[Part], parts: list[Part]) -> set[Part]:
     types = {name for it in parts for name in re.findall(r"^(?:struct|enum|trait) (\w+)", it.item.code)}
     reach = {module: reachable(module) for module in {it.module for it in parts}}
     named = {word for it in (*parts, *edited) if not it.item.code.startswith("use ") for word in it.words}
+    named -= {name for it in parts for name in re.findall(r"^trait (\w+)", it.item.code)}
     changed, queue = set(edited), list(edited)
     while queue:
         used = queue.pop()
@@ -146,7 +147,10 @@ def with_users(edited: set[Part], parts: list[Part]) -> set[Part]:
 def names_of(item: Item, types: set[str]) -> set[str]:
     """Returns the words by which code can use an item. Without any, all code that reaches its module may use it."""
     if item.code.startswith(("impl ", "impl<")):
-        return types.intersection(re.findall(r"\w+", item.code.partition("{")[0]))
+        header = item.code.partition("{")[0]
+        # Generic code can use the implementation for a foreign type without naming the trait.
+        is_local = not types.isdisjoint(re.findall(r"\w+", header.rpartition(" for ")[2]))
+        return types.intersection(re.findall(r"\w+", header)) if is_local else set()
     if item.name and item.code.startswith("trait "):
         return {item.name, *re.findall(r"\b(?:fn|const|type) (\w+)", item.code)}
     return {item.name} if item.name else set()
