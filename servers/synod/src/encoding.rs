@@ -44,7 +44,7 @@
 //! # Binary data
 //!
 //! serde treats a `Vec<u8>` as a list of numbers. Random bytes then grow by half, and take about a
-//! hundred times as long to encode. [`Bytes`](bytes::Bytes) keeps its length, and so does a
+//! hundred times as long to encode. [`Bytes`] keeps its length, and so does a
 //! `Vec<u8>` with `#[serde(with = "serde_bytes")]`.
 //!
 //! # Attributes of serde

@@ -71,7 +71,7 @@ pub(super) struct Budget {
     /// The free bytes at the start of the last snapshot, if they were not enough.
     lacked: Option<u64>,
     /// The time at which the last snapshot has failed, until the next one begins.
-    failed: Option<Instant>,
+    pub(super) failed: Option<Instant>,
     /// The number of consecutive snapshots that have failed.
     failures: u32,
     /// The size of the state, by its last snapshot or its database.

@@ -113,7 +113,9 @@ impl<L: ReplicatedLog> Service<'_, L> {
         // A storage keeps only a snapshot that is newer than its last one.
         let is_possible = || self.applied > log.status().snapshot && !self.budget.awaits_retry();
         let can_mend = || is_possible() && !self.budget.has_failed() && !self.schedule.is_held();
-        let lacks_copy = self.markers.is_alone && self.snapshots.size == 0;
+        // After a failure, the budget decides when there is room for another attempt.
+        let lacks_copy =
+            self.markers.is_alone && self.snapshots.size == 0 && self.budget.failed.is_none();
         // An export ignores a hold, or two restarted nodes could wait for each other.
         if self.snapshots.is_requested()
             || (self.markers.is_export_due() || lacks_copy) && is_possible()

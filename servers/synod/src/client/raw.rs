@@ -395,6 +395,11 @@ impl RawClient {
                 Some(ClientAnswer::Busy) if waits => {
                     until = runtime.now() + wait + self.timeout;
                     timeouts = 0;
+                    // This node has what another one lacked.
+                    if fallback.take().is_some() {
+                        skipped.clear();
+                        replica.store(at, Relaxed);
+                    }
                 }
                 Some(_) | None => {
                     failures += 1;

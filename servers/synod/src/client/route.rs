@@ -81,6 +81,7 @@ impl Route {
                     .map(move |it| Ok(it.into_iter().map(local).collect()))
                     .boxed()
             }
+            #[expect(clippy::needless_question_mark, reason = "it shortens a lifetime")]
             Self::Remote(remote) if to != ANY_NODE => remote
                 .call_many(epoch, to, many)
                 .map(|parts| Ok(parts?))

@@ -20,6 +20,9 @@ use crate::failure::FailureKind;
 const OUTAGE: Duration = Duration::from_secs(90);
 const PAUSE: Duration = Duration::from_secs(1);
 
+/// The least time between two entries that count the time since a restore.
+const COUNT_STEP: Duration = Duration::from_millis(100);
+
 #[async_trait::async_trait]
 impl Store for Client<Records> {
     type Strength = Linearizable;
@@ -64,7 +67,8 @@ impl Store for Client<Records> {
         let response = self.raw.submit(grant).await.map_err(store_error)?;
         match decode_result(&response) {
             Ok(Ok(response)) => is_written(response, name).map(Ok),
-            Ok(Err(rest)) => Ok(Err(Delay::For(rest))),
+            // The count advances in steps, so a waiter with a short rest would ask without a pause.
+            Ok(Err(rest)) => Ok(Err(Delay::For(COUNT_STEP.max(rest)))),
             // Format 1 cannot decode a grant.
             Err(_) => Ok(Err(Delay::Unknown)),
         }

@@ -42,7 +42,9 @@ impl Replicated for List {
     }
 
     fn validate(command: &Push) -> std::result::Result<(), String> {
-        (command.0 != INVALID).then_some(()).ok_or("invalid".into())
+        (command.0 != INVALID)
+            .then_some(())
+            .ok_or_else(|| "invalid".into())
     }
 }
 

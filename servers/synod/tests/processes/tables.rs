@@ -38,7 +38,7 @@ enum Step {
     /// The rows of a range, each from the back if its bit is set.
     Range(Bound<Pair>, Bound<Pair>, u64),
     Of(Bytes),
-    Later(String, Vec<Step>),
+    Later(String, Vec<Self>),
     /// Reads a row as another type, and ignores the error.
     Misread(Pair),
     /// Inserts a value that serde cannot read.

@@ -119,9 +119,14 @@ impl Lab {
         let start = async |query| {
             let mut watch = self.client.watch(&query);
             assert_eq!(watch.next().await, Some(Ok(0)));
-            tokio::spawn(async move { watch.next().await.unwrap().unwrap() })
+            watch
         };
-        let tasks = join_all(queries.map(start)).await;
+        let mut tasks = Vec::new();
+        for mut watch in join_all(queries.map(start)).await {
+            tasks.push(tokio::spawn(
+                async move { watch.next().await.unwrap().unwrap() },
+            ));
+        }
         async { Vec::from_iter(soon(join_all(tasks)).await.into_iter().map(Result::unwrap)) }
     }
 }

@@ -78,7 +78,7 @@ async fn the_copy_of_a_voter_that_is_a_quorum_becomes_a_backup_and_its_learner_r
         let save = |database: &Disk| {
             let copy = Survivor::open::<synod::raft::Raft>(&path("copy"), WalConfig::default());
             let state = cluster.node(1).durable_state_machine(database.open());
-            backup::save(copy?.into_backup(state.unwrap())?, &path("backup"))
+            backup::save(copy?.into_backup(state.unwrap())?, path("backup"))
         };
         let database = disk();
         if has_syncer {
