@@ -185,15 +185,27 @@ async fn a_lost_or_outdated_database_heals_from_the_peers() {
         marked.compact(&[2]).await;
         marked.servers[2].shutdown().await.unwrap();
         marked.disks[2].lock().committed = if is_lost { Tables::default() } else { outdated };
-        let exports = marked.disks[2].count("snapshot");
 
         marked.restart(2).await;
         marked.assert_agreement().await;
         assert_eq!(rows(&marked.servers[2]).await, marked.expected);
         marked.compact(&[2]).await;
-        assert_eq!(marked.disks[2].count("snapshot"), exports, "{protocol}");
     };
     join_all(PROTOCOLS.map(|it| join_all([run(it, true), run(it, false)]))).await;
+}
+
+#[tokio::test]
+async fn a_healed_database_needs_no_export() {
+    let mut marked = Marked::new(Protocol::Raft).await;
+    marked.assert_agreement().await;
+    marked.servers[2].shutdown().await.unwrap();
+    marked.disks[2] = syncing(100);
+    // With the defaults, this node retains its entries, so no lagging peer asks it for an export.
+    marked.servers[2] = start(marked.cluster.node(3), &marked.disks[2]).await;
+    marked.assert_agreement().await;
+    let admin = marked.cluster.client().build_admin().unwrap();
+    eventually(async || admin.verify().await.is_ok()).await;
+    assert_eq!(marked.disks[2].count("snapshot"), 0);
 }
 
 #[tokio::test]
