@@ -179,8 +179,8 @@ async fn with_tls(site: &Site) -> Outcome {
     site.issue_certificates()?;
     let servers = site.client_address(1);
     let file = |name| site.path(name);
-    let builder = Server::named("orders", "orders-0")
-        .peers(format!("orders-0={}", site.peer_address(1)))
+    let builder = Server::named("orders", "standalone")
+        .peers(format!("standalone={}", site.peer_address(1)))
         .clients(&servers)
         .data(site.path(1));
     let builder = builder.tls(file("nodes.pem"), file("nodes.key"), file("ca.pem"));
