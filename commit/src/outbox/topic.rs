@@ -290,8 +290,9 @@ impl Subscription {
             return;
         };
         key.token = None;
-        let is_sent = |first: &mut Queued| Some(first.message.number) <= settlement.sent_through;
-        while key.queue.pop_front_if(is_sent).is_some() {
+        let is_sent = |first: &Queued| Some(first.message.number) <= settlement.sent_through;
+        while key.queue.front().is_some_and(is_sent) {
+            key.queue.pop_front();
             self.queued -= 1;
             key.failures = None;
             key.singles = key.singles.saturating_sub(1);

@@ -268,9 +268,10 @@ impl Driver<'_> {
             self.requests
                 .push(replies.map(move |replies| (index, replies)).boxed());
         }
-        let is_late =
-            |call: &mut Call| shared.clock.now().since(call.sent) >= shared.request_timeout;
-        while let Some(call) = lane.backlog.pop_front_if(is_late) {
+        let is_late = |call: &Call| shared.clock.now().since(call.sent) >= shared.request_timeout;
+        while lane.backlog.front().is_some_and(is_late)
+            && let Some(call) = lane.backlog.pop_front()
+        {
             let error =
                 ServerError::Unreachable(format!("{most} earlier requests have no answer yet"));
             self.replies

@@ -220,9 +220,9 @@ impl QuorumReads {
             self.rinse_at = None;
         }
         let mut groups = Vec::new();
-        while let Some(later) = self
-            .open
-            .pop_back_if(|open| open.index >= index || open.since != since)
+        let is_covered = |open: &Open| open.index >= index || open.since != since;
+        while self.open.back().is_some_and(is_covered)
+            && let Some(later) = self.open.pop_back()
         {
             groups.splice(..0, later.groups);
         }
@@ -241,7 +241,10 @@ impl QuorumReads {
     /// Answers the reads whose slot is chosen, with all earlier ones.
     fn answer(&mut self, node: &mut Node) {
         let since = node.replica.configs.since();
-        while let Some(open) = self.open.pop_front_if(|open| open.index <= node.chosen()) {
+        while let Some(first) = self.open.front()
+            && first.index <= node.chosen()
+            && let Some(open) = self.open.pop_front()
+        {
             if open.since == since {
                 for group in open.groups {
                     node.schedule_read(open.index, group.tickets);

@@ -172,9 +172,9 @@ impl<M, R, E, L, N> Outbox<M, R, E, L, N> {
 
     #[inline(never)]
     fn release(&mut self) {
-        let durable = self.durable;
-        let due = |held: &mut (WriteId, _)| held.0 <= durable;
-        while let Some((_, output)) = self.held.pop_front_if(due) {
+        while self.held.front().is_some_and(|it| it.0 <= self.durable)
+            && let Some((_, output)) = self.held.pop_front()
+        {
             self.make_ready(output);
         }
     }

@@ -230,7 +230,8 @@ impl ForwardQueue {
 
     /// Removes a message that was not answered in time.
     pub fn expire(&mut self, now: Instant) -> Option<AbandonedForward> {
-        let sent = self.sent.pop_front_if(|sent| sent.until <= now)?;
+        self.sent.front().filter(|sent| sent.until <= now)?;
+        let sent = self.sent.pop_front()?;
         self.bytes -= sent.bytes;
         Some(sent.abandon())
     }

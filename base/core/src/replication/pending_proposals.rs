@@ -155,13 +155,13 @@ impl PendingProposals {
     #[inline]
     pub(crate) fn resolve_all(&mut self, entries: &Entries) -> Option<Ticket> {
         let is_alone = self.pending.len() == 1;
-        let run = self.pending.pop_front_if(|run| {
+        self.pending.front().filter(|run| {
             is_alone
                 && run.first == entries.first()
                 && run.count == entries.len() as u64
                 && run.stamp == entries.stamp()
         })?;
-        Some(Ticket(run.ticket.0))
+        self.pending.pop_front().map(|run| Ticket(run.ticket.0))
     }
 
     /// Splits committed entries into runs with consecutive tickets and runs without tickets.

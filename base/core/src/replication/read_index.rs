@@ -154,8 +154,11 @@ impl ReadIndexQueue {
     /// index.
     #[inline]
     pub fn next_confirmed(&mut self, round: Round, commit: LogIndex) -> Option<PendingRead> {
-        self.waiting
-            .pop_front_if(|read| read.round <= round && read.index <= commit)
+        let first = self.waiting.front()?;
+        if first.round > round || first.index > commit {
+            return None;
+        }
+        self.waiting.pop_front()
     }
 
     /// Removes the reads of a follower whose link has a new incarnation, or which no longer

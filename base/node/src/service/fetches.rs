@@ -85,9 +85,11 @@ impl Fetches {
         max_bytes: usize,
     ) -> Option<(u64, LogLoad)> {
         let fetch = loop {
-            let fetch = self
-                .queued
-                .pop_front_if(|fetch| fetch.after < durable || fetch.promise.is_abandoned())?;
+            let first = self.queued.front()?;
+            if first.after >= durable && !first.promise.is_abandoned() {
+                return None;
+            }
+            let fetch = self.queued.pop_front()?;
             if !fetch.promise.is_abandoned() {
                 break fetch;
             }

@@ -64,7 +64,10 @@ impl Monitor {
     }
 
     pub(super) fn on_applied(&mut self, through: LogIndex, now: Instant) {
-        while let Some((_, since)) = self.delivered.pop_front_if(|(last, _)| *last <= through) {
+        while let Some(&(last, since)) = self.delivered.front()
+            && last <= through
+        {
+            self.delivered.pop_front();
             self.apply.record(now.since(since));
         }
         // Entries may also overtake a transfer, which then never ends.

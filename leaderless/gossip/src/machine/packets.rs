@@ -248,11 +248,9 @@ impl Rumors {
                 self.0.swap(early, late);
             }
         }
-        while self
-            .0
-            .pop_back_if(|rumor| rumor.sent >= transmissions)
-            .is_some()
-        {}
+        while self.0.back().is_some_and(|it| it.sent >= transmissions) {
+            self.0.pop_back();
+        }
     }
 }
 

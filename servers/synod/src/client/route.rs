@@ -233,7 +233,8 @@ impl ClientTransport for SessionRoute {
         }
 
         let reset = |alive: &mut KeepAlive| *alive = KeepAlive::default();
-        let ended = reads.pop_front_if(|(_, alive)| Arc::get_mut(alive).map(reset).is_some());
+        let unshared = reads.front_mut().and_then(|(_, alive)| Arc::get_mut(alive));
+        let ended = unshared.map(reset).and_then(|()| reads.pop_front());
         if ended.is_none() && reads.len().is_multiple_of(SWEEP_AT) {
             reads.retain(|(_, alive)| is_open(alive));
         }

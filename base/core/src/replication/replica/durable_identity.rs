@@ -23,7 +23,9 @@ struct Version {
 impl DurableIdentity {
     /// Records that `write` contains this identity.
     pub(super) fn write(&mut self, write: WriteId, stored: &StoredIdentity) {
-        self.versions.pop_back_if(|last| *last.write == write);
+        if self.versions.back().is_some_and(|it| *it.write == write) {
+            self.versions.pop_back();
+        }
         self.versions.push_back(Version {
             write: Ghost(write),
             starts: stored.starts.clone(),
