@@ -7,6 +7,8 @@
 //! "synodsnp" | frame(layout, log, file, snapshot) | frame(offset, bytes) ...
 //! ```
 
+use std::sync::Mutex;
+
 use bytes::{BufMut, Bytes, BytesMut};
 use synod_core::codec::formats::decode_version;
 use synod_core::codec::{Decode, Encode};
@@ -17,6 +19,7 @@ use synod_core::{DecodeError, GroupId};
 
 use super::format::{FileName, LAYOUT, Serial, advise};
 use super::log_files::{LogDirectory, LogFile};
+use crate::sync::lock;
 
 const MAGIC: [u8; 8] = *b"synodsnp";
 
@@ -40,6 +43,9 @@ pub(super) struct SnapshotFile {
     len: u64,
     /// The length of the file, in bytes.
     end: u64,
+    /// The rest of the piece in which the last read has ended, with its offset. Each small chunk of
+    /// a slow link would otherwise read a whole piece.
+    rest: Mutex<Option<(u64, Bytes)>>,
 }
 
 /// The log to which the snapshots belong.
@@ -74,6 +80,7 @@ impl SnapshotFile {
             pieces: Vec::new(),
             len: 0,
             end: header.len() as u64,
+            rest: Mutex::default(),
         })
     }
 
@@ -96,6 +103,7 @@ impl SnapshotFile {
             pieces: Vec::new(),
             len: 0,
             end,
+            rest: Mutex::default(),
         };
         let found = snapshot.find_pieces(len, verify);
         if matches!(found, Err(StorageError::Corrupt { .. })) && !verify {
@@ -202,30 +210,35 @@ impl SnapshotFile {
         let wanted = usize::try_from(left)
             .unwrap_or(usize::MAX)
             .min(max_bytes.max(1));
-        let mut at = self.pieces.partition_point(|(start, _)| *start <= offset);
-        let mut out = Bytes::new();
         let mut joined = BytesMut::new();
-        let mut have = 0;
-        while have < wanted {
-            let (start, place) = self.pieces[at - 1];
-            let end = self.pieces.get(at).map_or(self.end, |(_, place)| *place);
-            let total = usize::try_from(end - place).unwrap_or(usize::MAX);
-            let piece = self.piece(place, total)?;
-            let skip = usize::try_from((offset + have as u64) - start).unwrap_or(usize::MAX);
-            let part = piece.slice(skip..piece.len().min(skip + (wanted - have)));
-            if have == 0 && part.len() == wanted {
-                out = part;
-                break;
+        while joined.len() < wanted {
+            let part = self.part(offset + joined.len() as u64, wanted - joined.len())?;
+            if part.len() == wanted {
+                return Ok(Some(part));
             }
-            have += part.len();
             joined.extend_from_slice(&part);
-            at += 1;
         }
-        Ok(Some(if joined.is_empty() {
-            out
+        Ok(Some(joined.freeze()))
+    }
+
+    /// Reads up to `max_bytes` from the piece that has `offset`.
+    fn part(&self, offset: u64, max_bytes: usize) -> Result<Bytes, StorageError> {
+        let kept = lock(&self.rest).take_if(|(start, _)| *start == offset);
+        let mut rest = if let Some((_, rest)) = kept {
+            rest
         } else {
-            joined.freeze()
-        }))
+            let next = self.pieces.partition_point(|(start, _)| *start <= offset);
+            let (start, place) = self.pieces[next - 1];
+            let end = self.pieces.get(next).map_or(self.end, |(_, place)| *place);
+            let total = usize::try_from(end - place).unwrap_or(usize::MAX);
+            let skip = usize::try_from(offset - start).unwrap_or(usize::MAX);
+            self.piece(place, total)?.slice(skip..)
+        };
+        let part = rest.split_to(rest.len().min(max_bytes));
+        if !rest.is_empty() {
+            *lock(&self.rest) = Some((offset + part.len() as u64, rest));
+        }
+        Ok(part)
     }
 
     /// Reads and verifies the frame at `at`.

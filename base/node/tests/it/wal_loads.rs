@@ -1,14 +1,14 @@
 //! Tests of loads, compared with the reference for their results.
 
 use synod_core::machine::{Rng, mix};
-use synod_core::replicated_log::{Entry, LogLoad, LogLoaded, MemoryLog};
+use synod_core::replicated_log::{Entry, LogLoad, LogLoaded, MemoryLog, SnapshotSource};
 use synod_node::wal::Reader;
 use synod_node::wal::sim_files::SimFiles;
 use synod_testkit::cases;
 use synod_testkit::records::snapshot_id;
 use synod_testkit::storage::{load_chunk, load_entries, put_entries};
 
-use crate::wal_support::{Dump, Workload, flat_answer, fresh, open, write};
+use crate::wal_support::{Dump, Workload, append, flat_answer, fresh, open, snapshot, write};
 
 fn entries(rng: &mut Rng, image: &MemoryLog) -> LogLoad {
     let last = image.last().0;
@@ -73,4 +73,20 @@ fn payloads_share_the_memory_that_was_read() {
     let place = |index: usize| runs[0].as_slice()[index].payload.as_ptr() as usize;
     // The kind and the length are between the payloads, in the segment and in memory.
     assert!((0..9).all(|index| place(index + 1) - place(index) == 105));
+}
+
+#[test]
+fn small_chunks_share_one_read_of_their_piece() {
+    let (_, mut engine) = fresh();
+    append(&mut engine, 1, 1);
+    engine
+        .write(snapshot(SnapshotSource::Taken, 1, 3000))
+        .unwrap();
+    let reader = engine.reader();
+    let id = snapshot_id(1, 1);
+    let [first, second] = [0, 10].map(|offset| match reader.load(&load_chunk(id, offset, 10)) {
+        Ok(Some(LogLoaded::Snapshot { chunk, .. })) => chunk,
+        other => panic!("{other:?}"),
+    });
+    assert_eq!(first.as_ptr_range().end, second.as_ptr());
 }
