@@ -21,7 +21,11 @@ use crate::wire::CHUNK_TIMEOUT;
 const DIGEST: &[u8] = b"digest 2";
 const EARLIER_DIGEST: &[u8] = b"digest 1";
 const SNAPSHOT_PART: &[u8] = b"repair 1";
+const SNAPSHOT_PARTS: &[u8] = b"repair 2";
 const READINGS: &[u8] = b"reading 1";
+
+/// The most bytes in a part of a snapshot. An inquiry of every release has room for one.
+pub(super) const PART: usize = 64_000;
 
 /// The most commands in a request for their readings.
 pub(super) const MAX_COMMANDS: usize = 1024;
@@ -34,7 +38,8 @@ pub(super) enum PeerRequest {
     Digest { index: LogIndex, version: u32 },
     /// The same request of `d84831b1`, whose digests are not comparable with these.
     EarlierDigest,
-    /// A part of the snapshot that repairs the receiver. The answer is an [`Outcome`].
+    /// A part of the snapshot that repairs the receiver. Beyond [`PART`] bytes, it counts as several
+    /// with consecutive numbers, which releases up to 0.1.4 do not know. The answer is an [`Outcome`].
     SnapshotPart {
         transfer: Transfer,
         number: u64,
@@ -59,7 +64,15 @@ impl PeerRequest {
                 transfer,
                 number,
                 part,
-            } => (SNAPSHOT_PART, (transfer, (number, part)).to_bytes()),
+            } => {
+                let has_several = part.as_ref().is_some_and(|it| it.len() > PART);
+                let word = if has_several {
+                    SNAPSHOT_PARTS
+                } else {
+                    SNAPSHOT_PART
+                };
+                (word, (transfer, (number, part)).to_bytes())
+            }
             Self::Readings(commands) => (READINGS, commands.to_bytes()),
         };
         [word, &fields].concat().into()
@@ -73,7 +86,7 @@ impl PeerRequest {
             Some(Self::Digest { index, version })
         } else if after(EARLIER_DIGEST).is_some() {
             Some(Self::EarlierDigest)
-        } else if let Some(fields) = after(SNAPSHOT_PART) {
+        } else if let Some(fields) = after(SNAPSHOT_PART).or_else(|| after(SNAPSHOT_PARTS)) {
             let (transfer, (number, part)) = <(Transfer, _)>::decode_all(fields).ok()?;
             (transfer.from == from).then_some(Self::SnapshotPart {
                 transfer,
@@ -169,12 +182,23 @@ fn accept(own: &Comparisons, transfer: &Transfer, number: u64, part: Part) -> Ou
     if intake.transfer != *transfer || number > intake.received {
         return Err(over());
     }
-    if number == intake.received {
+    let parts = match part {
+        Some(all) if all.len() > PART => {
+            all.chunks(PART).map(|it| Some(all.slice_ref(it))).collect()
+        }
+        part => vec![part],
+    };
+    let repeated = usize::try_from(intake.received - number).unwrap_or(usize::MAX);
+    for part in parts.into_iter().skip(repeated) {
         let bytes = part.as_ref().map_or(0, Bytes::len);
-        intake.queue.try_send(part).map_err(|error| match error {
-            TrySendError::Full(_) => ("the receiver hangs".into(), CHUNK_TIMEOUT.as_secs()),
-            TrySendError::Disconnected(_) => over(),
-        })?;
+        match intake.queue.try_send(part) {
+            Ok(()) => {}
+            Err(TrySendError::Full(_)) if intake.received > number => break,
+            Err(TrySendError::Full(_)) => {
+                return Err(("the receiver hangs".into(), CHUNK_TIMEOUT.as_secs()));
+            }
+            Err(TrySendError::Disconnected(_)) => return Err(over()),
+        }
         intake.received += 1;
         intake.received_bytes += bytes as u64;
     }
@@ -201,6 +225,37 @@ mod tests {
             lifecycle,
             runtime,
         }
+    }
+
+    #[test]
+    fn parts_arrive_once_however_they_are_joined_and_repeated() {
+        let transfer = Transfer {
+            from: NodeId(1),
+            to: NodeId(2),
+            nonce: 3,
+        };
+        let (queue, parts) = std::sync::mpsc::sync_channel(3);
+        let intake = Arc::new(Mutex::new(crate::engine::Intake {
+            transfer: transfer.clone(),
+            received: 0,
+            received_bytes: 0,
+            queue,
+        }));
+        let mut own = Comparisons::default();
+        own.intake = Arc::downgrade(&intake);
+        let state = Bytes::from_iter((0..4 * PART + 7).map(|it| (it % 251) as u8));
+        let send = |first: usize, end: usize| {
+            let bytes = state.slice(first * PART..state.len().min(end * PART));
+            accept(&own, &transfer, first as u64, Some(bytes)).ok()
+        };
+        assert_eq!(send(0, 2), Some(2));
+        assert_eq!(send(0, 1), Some(2), "a shorter repetition");
+        assert_eq!(send(1, 5), Some(3), "as many as have room");
+        assert_eq!(send(3, 5), None);
+        let mut arrived = Vec::from_iter(parts.try_iter().flatten());
+        assert_eq!(send(3, 5), Some(5));
+        arrived.extend(parts.try_iter().flatten());
+        assert!(arrived.concat() == state);
     }
 
     #[tokio::test]

@@ -5,7 +5,7 @@ use std::io::Read as _;
 use std::pin::pin;
 use std::sync::mpsc::sync_channel;
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures::future::OptionFuture;
@@ -17,6 +17,7 @@ use synod_time::{Backoff, timeout};
 
 use super::application_tasks::{OTHER_BUILD, cover};
 use super::event::{Event, Observer};
+use super::peer_request::PART;
 use super::replica_requests::{Members, compare};
 use crate::durable::Result;
 use crate::endpoint::Endpoint;
@@ -25,14 +26,14 @@ use crate::runtime::{Runtime, fresh_seed, lock};
 use crate::verification::Divergence;
 use crate::wire::ATTEMPT;
 
-/// The most bytes of a snapshot in one inquiry.
-const PART: usize = 64_000;
-
-/// The most bytes that are read from a frozen state at once.
-const BLOCK: u64 = 1 << 20;
+/// The most parts in one inquiry, which are also read from a frozen state at once.
+const BLOCK: usize = 64;
 
 /// The most parts that wait for the engine of the receiver.
-const QUEUE: usize = 64;
+const QUEUE: usize = 2 * BLOCK;
+
+/// The time that one inquiry should take: many round trips, and a small part of its time-out.
+const PACE: Duration = Duration::from_secs(1);
 
 /// The time between two reports of the progress.
 const PROGRESS: Duration = Duration::from_secs(10);
@@ -209,13 +210,17 @@ async fn receive(endpoint: &Endpoint, from: NodeId, observer: &Observer) -> Resu
 /// Sends a snapshot to the receiver of a transfer, and then its end or its failure.
 pub(super) async fn donate(members: Members<'_>, transfer: &Transfer, snapshot: Result<Chunks>) {
     let blocks = blocks(&members.endpoint.runtime, snapshot);
-    let (mut blocks, mut number) = (pin!(blocks), 0);
+    let mut blocks = pin!(blocks);
+    let mut donor = Donor {
+        members,
+        transfer,
+        number: 0,
+        window: 1,
+        ceiling: BLOCK,
+    };
     let sending = async {
-        while let Some(mut block) = blocks.try_next().await? {
-            while !block.is_empty() {
-                let part = block.split_to(block.len().min(PART));
-                number = send(members, transfer, number, Some(part)).await?;
-            }
+        while let Some(block) = blocks.try_next().await? {
+            donor.send(block).await?;
         }
         Result::Ok(Bytes::new())
     };
@@ -223,25 +228,79 @@ pub(super) async fn donate(members: Members<'_>, transfer: &Transfer, snapshot: 
         let node = members.endpoint.label(transfer.to);
         tracing::warn!(target: "synod", "cannot repair node {node}: {why}");
     });
-    send(members, transfer, number, end.ok()).await.ok();
+    donor.send_one(end.ok()).await.ok();
 }
 
-/// Sends a part, and returns the number of the next one. One failed connection does not end a
-/// long transfer.
-async fn send(members: Members<'_>, transfer: &Transfer, number: u64, part: Part) -> Result<u64> {
-    if members.send(transfer, number, part.clone()).await.is_err() {
-        members.endpoint.runtime.sleep(ATTEMPT).await;
-        members.send(transfer, number, part).await?;
+/// The sender of a snapshot. Each inquiry costs a connection, so it carries as many parts as the
+/// link allows.
+struct Donor<'a> {
+    members: Members<'a>,
+    transfer: &'a Transfer,
+    /// The number of the next part.
+    number: u64,
+    /// The parts for the next inquiry, and their limit. Each failure halves the limit, because a
+    /// receiver of an earlier release, or one without a link, takes only single parts. Each block
+    /// doubles it again.
+    window: usize,
+    ceiling: usize,
+}
+
+impl Donor<'_> {
+    async fn send(&mut self, mut block: Bytes) -> Result<()> {
+        let runtime = &self.members.endpoint.runtime;
+        self.ceiling = BLOCK.min(2 * self.ceiling);
+        while !block.is_empty() {
+            let began = runtime.now();
+            let parts = Some(block.slice(..block.len().min(self.window * PART)));
+            let next = if self.window == 1 {
+                self.send_one(parts).await?
+            } else if let Ok(next) = self.members.send(self.transfer, self.number, parts).await {
+                next
+            } else {
+                self.window = 1;
+                self.ceiling /= 2;
+                continue;
+            };
+            // The receiver may have had room for fewer parts, or have more from a failed inquiry.
+            let arrived = next.saturating_sub(self.number).min(BLOCK as u64) as usize;
+            self.number = next;
+            block = block.slice(block.len().min(arrived * PART)..);
+            let is_quick = runtime.now().since(began) < PACE;
+            let window = if is_quick { 2 * arrived } else { arrived / 2 };
+            // The last parts of a block may be fewer than the link allows.
+            if !is_quick || !block.is_empty() || window > self.window {
+                self.window = window.clamp(1, self.ceiling);
+            }
+        }
+        Ok(())
     }
-    Ok(number + 1)
+
+    /// Sends a part, and returns the number of the next one. One failed connection does not end a
+    /// long transfer.
+    async fn send_one(&self, part: Part) -> Result<u64> {
+        let send = || self.members.send(self.transfer, self.number, part.clone());
+        if let Ok(next) = send().await {
+            return Ok(next);
+        }
+        self.members.endpoint.runtime.sleep(ATTEMPT).await;
+        Ok(send().await?)
+    }
 }
 
 /// Reads a frozen state on other threads. A server that ends does not wait for all of it.
 fn blocks(runtime: &Runtime, chunks: Result<Chunks>) -> impl Stream<Item = Result<Bytes>> {
     let next = |reader: Result<Reader>| {
         let (mut reader, mut block) = (reader?, Vec::new());
-        let len = reader.by_ref().take(BLOCK).read_to_end(&mut block)?;
-        Ok((len > 0).then(|| (block.into(), Ok(reader))))
+        let began = Instant::now();
+        // A slow export must not look like a donor that hangs.
+        while block.is_empty() || block.len() < BLOCK * PART && began.elapsed() < PACE {
+            match reader.by_ref().take(PART as u64).read_to_end(&mut block) {
+                Ok(PART) => {}
+                Ok(_) => break,
+                Err(error) => return Ok(Some((block.into(), Err(error.into())))),
+            }
+        }
+        Ok((!block.is_empty()).then(|| (block.into(), Ok(reader))))
     };
     try_unfold(chunks.map(Reader::new), move |reader| {
         runtime.unblock(move || contained(|| next(reader)))
