@@ -76,6 +76,7 @@ pub(crate) struct ServeArgs {
     pub(crate) listen: Option<String>,
     pub(crate) cluster_id: u64,
     pub(crate) join: bool,
+    pub(crate) waits_for_init: bool,
     pub(crate) replace_lost: bool,
     pub(crate) recover_in_place: bool,
     pub(crate) exit_with_stdin: bool,
@@ -110,15 +111,14 @@ pub(crate) fn parse(args: impl IntoIterator<Item = std::ffi::OsString>) -> Resul
         "serve" => serve(parser),
         "put" => clients::put(parser),
         "get" => clients::get(parser),
-        "status" | "ready" | "members" | "transfer" | "verify" | "top" | "backup" | "log" => {
-            Ok(Action::Operate)
-        }
+        "init" | "status" | "ready" | "members" | "transfer" | "verify" | "top" | "backup"
+        | "log" => Ok(Action::Operate),
         "restore" => offline::restore(parser),
         "recover" => offline::recover(parser),
         "help" => Ok(Action::Help(crate::help::MAIN)),
         other => Err(format!(
             "there is no command `{other}`; there are: demo, serve, put, get, status, ready, members, transfer, \
-             verify, top, backup, restore, recover, log"
+             verify, top, backup, restore, recover, log, init"
         )),
     }
 }
@@ -207,6 +207,7 @@ fn serve(mut parser: lexopt::Parser) -> Result<Action, String> {
         listen: None,
         cluster_id: 1,
         join: false,
+        waits_for_init: false,
         replace_lost: false,
         recover_in_place: false,
         exit_with_stdin: false,
@@ -234,6 +235,7 @@ fn serve(mut parser: lexopt::Parser) -> Result<Action, String> {
                 args.cluster_id = number(&mut parser, "--cluster-id", 0, u64::MAX)?;
             }
             Long("join") => args.join = true,
+            Long("wait-for-init") => args.waits_for_init = true,
             Long("replace-lost") => args.replace_lost = true,
             Long("recover-in-place") => args.recover_in_place = true,
             Long("exit-with-stdin") => args.exit_with_stdin = true,

@@ -9,6 +9,7 @@ synod-kv: a key-value service that survives the loss of its leader
 
   synod-kv demo     start three nodes, load them, kill the leader, check that nothing was lost
   synod-kv serve    run one node of a cluster
+  synod-kv init     create the cluster of nodes that wait for this command
   synod-kv put      set a key
   synod-kv get      read a key
   synod-kv status   what each node is doing
@@ -59,8 +60,9 @@ synod-kv serve: run one node
   --cluster-id N             nodes of another cluster are refused (1)
   --replace-lost             with --name: a node that has lost its data replaces its former self
                              without a command; the same on all nodes
-  --join                     never found a cluster: on an empty --data, wait to be added. Give it to
-                             all nodes once the cluster is founded
+  --wait-for-init            with --name: found a cluster only at `synod-kv init`, so that empty
+                             volumes never found another one; the same on all nodes
+  --join                     never found a cluster: on an empty --data, wait to be added
   --recover-in-place         carry out `members recover` without ending the process
   --exit-with-stdin          stop when standard input ends, as when a parent process dies
   --protocol NAME            raft, multi-paxos, fast-paxos or zab: the same on all nodes (raft)

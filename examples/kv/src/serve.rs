@@ -70,6 +70,7 @@ fn configure(args: &ServeArgs) -> Result<ServerBuilder, String> {
         .data(&args.data)
         .protocol(args.protocol)
         .join(args.join)
+        .wait_for_init(args.waits_for_init)
         .replace_lost(args.replace_lost)
         .on_log(move |line| log(&label, line));
     if let Node::Numbered(..) = args.node {

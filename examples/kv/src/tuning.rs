@@ -53,6 +53,7 @@ impl Tuning {
             ..LogLimits::default()
         };
         server
+            .witness(self.is_witness)
             .raft(move |mut raft| {
                 if let Some((duration, max_drift)) = self.lease {
                     raft = raft.leader_lease(duration, max_drift);
@@ -63,7 +64,6 @@ impl Tuning {
                 raft.limits(limits())
                     .forward_proposals(false)
                     .priority(self.priority)
-                    .witness(self.is_witness)
                     .serve_snapshots(self.serves_snapshots)
             })
             .paxos(move |mut paxos| {

@@ -23,6 +23,15 @@ pub(crate) struct CommandLine {
 
 #[derive(Subcommand, Debug)]
 pub(crate) enum Command {
+    /// Create a new cluster of nodes that wait for this command
+    #[command(after_help = "\
+Run it once, by hand, with the address of one founder. It needs all founders present and empty, and
+otherwise changes nothing. If a cluster has lost all its volumes, restore a backup instead.")]
+    Init {
+        /// How long the command waits for the founders
+        #[arg(long, value_name = "SECS", default_value = "60", value_parser = seconds(86_400))]
+        timeout: Duration,
+    },
     /// Print a row for each node, and warnings on standard error
     #[command(after_help = "\
 The lag is the number of committed entries that a node has not applied. Latencies cover the time

@@ -184,6 +184,14 @@ pub(crate) fn warnings(reports: &Reports, names: &Names) -> Vec<String> {
         } else if details.counter("disk_damaged") == Some(1) {
             warn("has a damaged or deleted file: keep it running, and see its log");
         }
+        if let Some(bytes) = details.counter("repair_bytes") {
+            warn(&format!(
+                "receives the state of a peer, and has {} MB",
+                bytes / 1_000_000
+            ));
+        } else if details.counter("database_lost") == Some(1) {
+            warn("has lost its database, and waits for the state of a peer");
+        }
         if details.counter("abstains") == Some(1) {
             warn("has an older copy of its storage, and does not vote until it has caught up");
         }

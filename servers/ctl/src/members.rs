@@ -30,6 +30,19 @@ pub(crate) async fn run(
     Ok(change.perform(action).await.map_err(explain)?)
 }
 
+/// Creates the cluster.
+pub(crate) async fn init(target: &Target, within: Duration) -> Result<(), String> {
+    let change = Change::begin(target, within).await;
+    let founded = change.admin.init().await;
+    founded.map_err(|error| match error {
+        // The id of an empty node means nothing to the operator.
+        AdminError::Refused { why, .. } => why,
+        other => change.explain(other),
+    })?;
+    print_line("the cluster is founded");
+    Ok(())
+}
+
 /// Makes `to` the leader.
 pub(crate) async fn transfer(target: &Target, to: &str, within: Duration) -> Result<(), String> {
     let change = Change::begin(target, within).await;

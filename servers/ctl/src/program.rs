@@ -133,6 +133,7 @@ impl Program {
         let connect = |command| line.connection.open(self.name, command);
         match line.command {
             Command::Status(args) => status::run(&connect("status")?, args).await?,
+            Command::Init { timeout } => members::init(&connect("init")?, timeout).await?,
             Command::Ready => check::ready(&connect("ready")?).await?,
             Command::Top { interval } => top::run(&connect("top")?, interval).await?,
             Command::Members { action, timeout } => {

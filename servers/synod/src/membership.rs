@@ -10,12 +10,14 @@ mod gossip;
 mod identity;
 mod interface;
 mod lifecycle;
+mod locations;
 mod reports;
 mod succession;
 
 pub(crate) use announcement::{Announcement, Contact, FORMAT_2, Release, View};
 pub(crate) use contacts::Contacts;
 pub(crate) use contacts::{has_known_member_without, without_service};
+pub(crate) use founding::Arrival;
 pub(crate) use identity::{Peers, Setup, StorageKind, Volume};
 #[cfg(test)]
 pub(crate) use interface::Bug;

@@ -123,6 +123,7 @@ fn needs(request: &Request) -> &'static [Right] {
             | Operation::Recover
             | Operation::RecoverThrough(_)
             | Operation::Verify(_)
+            | Operation::Init(_)
             | Operation::StepDown => &[Right::Admin],
         },
     }

@@ -17,19 +17,21 @@ mod protocol;
 mod replica_comparison;
 mod replica_repair;
 mod replica_requests;
-mod report_settings;
 mod reporter;
 mod running;
 pub(crate) mod service_tasks;
+mod settings;
 mod settings_check;
 mod shutdown_guard;
 mod start;
 
-pub use builder::ServerBuilder;
+pub(crate) use builder::on_directory;
+pub use builder::{ServerBuilder, advise};
 pub use directory::of_directory;
 pub use event::Event;
 pub use majority_recovery::order_recovery;
 pub use protocol::Protocol;
-pub use report_settings::advise;
 pub use reporter::LogLine;
 pub use running::Server;
+#[cfg(feature = "lock")]
+pub(crate) use start::host;

@@ -59,7 +59,7 @@ pub struct NodeDetails {
     pub uncommitted_bytes: u64,
     /// The number of requests under way.
     pub outstanding_requests: u64,
-    /// The connected peers.
+    /// The connected peers, except those that have been silent for 2 s.
     pub links: Vec<NodeId>,
     /// The progress of the other members, if this node leads.
     pub peers: Vec<PeerDetails>,
@@ -73,6 +73,8 @@ pub struct NodeDetails {
     /// peer, `duplicate_peer` has the id of that peer. `abstains` is 1 while its storage is an
     /// older copy, and `voted_as_copy` if it may have voted with one since its start.
     /// `directory_gone` is 1 while its data directory is deleted or replaced.
+    /// `database_lost` is 1 while it lacks its database, and `repair_bytes` counts the state that a
+    /// peer sends to repair it.
     /// `application_version` is the [version](crate::Server::cluster_version) of its state.
     /// `last_old_entry` is its last upgrade or skipped entry, up to which it compacts its log.
     pub counters: Vec<(String, u64)>,
@@ -126,6 +128,8 @@ pub struct Roster {
     pub(crate) is_restored: Option<bool>,
     /// Whether the node takes requests that travel together. It can only follow `is_restored`.
     pub(crate) joins: Option<bool>,
+    /// The addresses for clients with IP addresses in place of host names. It can only follow `joins`.
+    pub(crate) detours: Option<Vec<(NodeId, String)>>,
 }
 
 /// The name and the addresses of a node.
@@ -252,7 +256,7 @@ synod_core::codec! {
     struct PeerDetails { node, matched, in_flight_bytes, state, silent_ms };
     struct Roster {
         node, cluster_id, cluster_name, cluster_key, entries, longest_command as trailing,
-        is_restored as trailing, joins as trailing,
+        is_restored as trailing, joins as trailing, detours as trailing,
     };
     struct RosterEntry { node, name, address, client_address, is_running };
 }

@@ -26,6 +26,10 @@ pub(crate) const LONG_POLL: Duration = Duration::from_secs(2);
 /// How long a server works on an [`Operation`] before it answers that it is unfinished.
 pub(crate) const ATTEMPT: Duration = Duration::from_secs(2);
 
+/// The longest time for which a server works on one command to found. It outlasts the time-out of
+/// an inquiry, so that the answer names a founder that is silent.
+pub(crate) const FOUNDING: Duration = Duration::from_secs(15);
+
 /// The longest wait for slow disks in one step: six syncs of 5 s.
 pub(crate) const SLOW_SYNCS: Duration = Duration::from_secs(30);
 
@@ -74,6 +78,8 @@ pub(crate) enum Operation {
     RecoverThrough(LogIndex),
     /// Asks for a comparison of the replicas at an entry after this one.
     Verify(LogIndex),
+    /// Makes an empty server found its cluster, which must be this one if it is given.
+    Init(Option<ClusterId>),
 }
 
 /// A request for the state machine, which a [`ClientResponse`] answers.
@@ -237,6 +243,7 @@ synod_core::codec! {
         15 => Admin(Operation::Recover),
         16 => Admin(Operation::Verify(after)),
         17 => Admin(Operation::RecoverThrough(last)),
+        18 => Admin(Operation::Init(cluster)),
         32 => Hello(cluster, node),
         33 => Call(Call::Recent(RecentQuery { id, query, max_staleness as nanos, seen, unless })),
         34 => Call(Call::Many(Many { id, is_ordered, requests via joined })),

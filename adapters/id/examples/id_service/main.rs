@@ -1,8 +1,8 @@
 //! An id service on three nodes. Each is a process that answers `GET /id` and `GET /status`, and their reservations are in a replicated log.
 //!
 //! `id_service NAME PEERS DIRECTORY HTTP_ADDRESS [--join]` runs one node. `PEERS` lists all nodes
-//! as `NAME=HOST:PORT`. Once the cluster exists, give every node `--join`, so that empty
-//! directories never lead to a new cluster, which has none of the reservations.
+//! as `NAME=HOST:PORT`. With `--join`, an empty directory never leads to a new cluster, which would
+//! have none of the reservations.
 //!
 //! Without arguments, the program starts three nodes on this machine, kills the leader, starts it
 //! again, and checks that no id repeats.

@@ -73,3 +73,21 @@ async fn greet(shared: &Shared, link: &LinkState) -> Option<()> {
     let answer = timeout(&*shared.clock, shared.config.timing.handshake, exchange).await;
     (answer.ok()?? == Opening::Greeting(Greeting::Refuse(Refusal::Superseded))).then_some(())
 }
+
+/// Pings a link that has been quiet for `patience` calls. Returns whether as many further calls have
+/// passed without an answer.
+pub(super) fn is_unheard(link: &LinkState, patience: u32) -> bool {
+    let mut liveness = lock(&link.liveness);
+    if liveness.looked_at != liveness.reads || liveness.is_paused || link.protocol < SINCE {
+        liveness.looked_at = liveness.reads;
+        liveness.quiet_looks = 0;
+        return false;
+    }
+    let looks = liveness.quiet_looks.saturating_add(1);
+    liveness.quiet_looks = looks;
+    drop(liveness);
+    if looks == patience {
+        link.ping();
+    }
+    looks / 2 >= patience
+}

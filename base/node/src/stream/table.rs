@@ -58,6 +58,9 @@ pub(super) struct Liveness {
     pub(super) pongs: u64,
     /// The value of `reads` during the last silence.
     pub(super) silent_at: Option<u64>,
+    /// The value of `reads` at the last look of the application, and its looks at that value.
+    pub(super) looked_at: u64,
+    pub(super) quiet_looks: u32,
 }
 
 impl Liveness {

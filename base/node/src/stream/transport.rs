@@ -23,6 +23,7 @@ use super::supervisor::supervise;
 use super::table::LinkState;
 use super::{
     HandshakeError, LinkEnd, Network, Refusal, Security, StreamConfig, StreamStats, inquiry,
+    silence,
 };
 use crate::sync::lock;
 
@@ -132,6 +133,16 @@ impl<M> StreamTransport<M> {
     pub fn links(&self) -> Vec<(NodeId, LinkId)> {
         let table = lock(&self.handle.shared.table);
         table.links().map(|link| (link.peer, link.id)).collect()
+    }
+
+    /// Returns the linked peers that have sent nothing during twice `patience` calls, despite a ping.
+    /// Counting calls keeps a pause of this process from passing for their silence.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn unheard(&self, patience: u32) -> Vec<NodeId> {
+        let table = lock(&self.handle.shared.table);
+        let unheard = table.links().filter(|it| silence::is_unheard(it, patience));
+        unheard.map(|link| link.peer).collect()
     }
 
     /// Returns the counters of the transport.

@@ -1,4 +1,4 @@
-//! The calls of an operator that concern the names and the readiness of nodes.
+//! The calls of an operator that concern the founding, and the names and the readiness of nodes.
 
 use futures::future::select_ok;
 use synod_core::{LogIndex, NodeId};
@@ -10,6 +10,31 @@ use crate::wire::Operation::{AddLearner, Promote, Replace};
 use crate::wire::{Operation, Response};
 
 impl Admin {
+    /// Creates the cluster of nodes that [wait for this command](crate::ServerBuilder::wait_for_init).
+    /// The address of one founder is enough. The call waits until all founders are present, and the
+    /// cluster elects its first leader a moment after it.
+    ///
+    /// Call it by hand, and not at each start: after the loss of all volumes, it would create a
+    /// cluster without your data.
+    ///
+    /// # Errors
+    ///
+    /// [`AdminError::Refused`] if the settings of the founders differ, or the cluster exists. After a
+    /// broken connection, this call may have created that cluster.
+    pub async fn init(&self) -> Result<(), AdminError> {
+        let call = self.begin();
+        let mut reported = String::new();
+        loop {
+            match self.nodes.dialler.init().await {
+                Response::Done(_) => return Ok(()),
+                refusal @ Response::Refused(Some(node), _) => {
+                    return Err(AdminError::refused(node, refusal));
+                }
+                early => call.pause(reason(early), &mut reported).await?,
+            }
+        }
+    }
+
     /// Returns the names and addresses of the nodes. This needs no leader, and fails on an earlier release.
     ///
     /// A server at a given address answers, if one runs, and else any member. To ask exactly one node, give only

@@ -4,7 +4,7 @@
 //! and a leader without a route. The connection of each greeting stays open, so that the client
 //! also notices the end of a node to which it sends nothing.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::poll_fn;
 use std::io;
 use std::pin::pin;
@@ -12,9 +12,10 @@ use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::task::{Poll, ready};
 use std::time::Duration;
 
-use futures::FutureExt as _;
 use futures::channel::oneshot;
 use futures::future::BoxFuture;
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt as _, StreamExt as _};
 use synod_core::{Clock as _, Instant, NodeId};
 use synod_monitor::Task;
 use synod_time::{Backoff, timeout};
@@ -137,7 +138,7 @@ impl Dialler {
         let (framed, answer) = match self.take_spare(address) {
             Some(spare) => spare,
             None => {
-                let greeted = self.greet(address, self.resolve(address).await).await;
+                let greeted = self.greet(address, self.sockets(address).await).await;
                 greeted.inspect_err(|_| self.refresh())?
             }
         };
@@ -173,10 +174,24 @@ impl Dialler {
     /// Opens a connection to a server of the cluster that the directory does not know of. The
     /// caller may leave it unread.
     pub(super) async fn connect_aside(self: &Arc<Self>, address: &str) -> Option<Framed> {
-        let sockets = self.resolve(address).await.ok()?;
+        let sockets = self.sockets(address).await.ok()?;
         let listed = self.directory().contacts.get(address)?.listed();
         let (framed, answer) = self.greeter.greet(sockets, listed).await.ok()?;
         self.directory().serves(&answer).then_some(framed)
+    }
+
+    /// Sends the command to found to the first address that takes it, and returns the response.
+    pub(crate) async fn init(&self) -> Response {
+        let addresses = Vec::from_iter(self.directory().contacts.keys().cloned());
+        let mut failures = Vec::new();
+        for address in addresses {
+            match self.greeter.init(&address).await {
+                Ok(Response::Refused(None, why)) => failures.push(why),
+                Ok(response) => return response,
+                Err(error) => failures.push(format!("no answer from {address}: {error}")),
+            }
+        }
+        Response::Unfinished(failures.join("; "))
     }
 
     /// Learns from a roster that has come on a connection to `address`.
@@ -277,6 +292,46 @@ impl Dialler {
         }
     }
 
+    /// Returns the addresses at which the server of a name is expected.
+    async fn sockets(self: &Arc<Self>, address: &str) -> io::Result<Vec<String>> {
+        let detour = self
+            .directory()
+            .contacts
+            .get(address)
+            .and_then(|it| it.detour.clone());
+        match detour {
+            Some(detour) => Ok(vec![detour]),
+            None => self.resolve(address).await,
+        }
+    }
+
+    /// Looks for a node at its reported IP addresses, unless it is the node that was `met` under its
+    /// name. A resolver may keep the former address of a restarted pod.
+    async fn find_detour(self: &Arc<Self>, address: &str, met: Option<NodeId>) {
+        let mut untried = BTreeSet::new();
+        if let Some(contact) = self.directory().contacts.get_mut(address) {
+            contact.detour = None;
+            let tried = contact.sockets.iter().flatten().flatten();
+            untried.clone_from(&contact.reported);
+            untried.retain(|(node, at)| met != Some(*node) && tried.clone().all(|it| it != at));
+        }
+        let greet = |(node, socket): (NodeId, String)| async move {
+            let (_, answer) = self
+                .greeter
+                .greet(vec![socket.clone()], Some(node))
+                .await
+                .ok()?;
+            (answer.node == node && self.directory().serves(&answer)).then_some((socket, answer))
+        };
+        let mut attempts = FuturesUnordered::from_iter(untried.into_iter().map(greet));
+        while let Some(attempt) = attempts.next().await {
+            if let Some((socket, answer)) = attempt {
+                self.update_contact(address, |contact| contact.detour = Some(socket));
+                return self.update(|directory| directory.record(address, Ok(&answer)));
+            }
+        }
+    }
+
     /// Looks a name up, once at a time. A slow resolver delays only the first connection.
     async fn resolve(self: &Arc<Self>, address: &str) -> io::Result<Vec<String>> {
         let begin = |it: &mut Contact| !std::mem::replace(&mut it.is_resolving, true);
@@ -340,6 +395,7 @@ impl Dialler {
                     greeting.await
                 }
             };
+            let met = greeted.as_ref().ok().map(|(_, answer)| answer.node);
             let (guard, taken) = oneshot::channel();
             self.update_contact(&address, |contact| {
                 contact.probe = Probe::Idle;
@@ -354,6 +410,7 @@ impl Dialler {
             let began = self.runtime.now();
             let watcher = watch(Arc::downgrade(&self), address.clone(), began, taken);
             self.runtime.spawn(watcher);
+            self.find_detour(&address, met).await;
         })
     }
 

@@ -61,6 +61,10 @@ pub(super) struct Contact {
     /// The result of the last look-up of the name.
     pub(super) sockets: Option<io::Result<Vec<String>>>,
     pub(super) is_resolving: bool,
+    /// The node with this host name, and its IP addresses as the servers have last reported them.
+    pub(super) reported: BTreeSet<(NodeId, String)>,
+    /// The one of those addresses that has answered in place of the name.
+    pub(super) detour: Option<String>,
     pub(super) answer: Option<Answer>,
     pub(super) failure: Option<io::Error>,
     /// The connection of the last probe, until a request needs it. Dropping the sender ends its watcher.
@@ -145,12 +149,18 @@ impl Directory {
         let votes = self.given().filter(|it| self.leads_here(it)).count();
         self.is_confirmed |= 2 * votes > self.given().count();
         self.forget_former_nodes();
-        for address in self.announced.values() {
+        for (node, address) in &self.announced {
+            let detours = self.answers().flat_map(|it| &it.2.detours);
+            let reported = BTreeSet::from_iter(detours.filter(|it| it.0 == *node).cloned());
             let new = || Contact {
                 probe: Probe::Due(now),
                 ..Contact::default()
             };
-            self.contacts.entry(address.clone()).or_insert_with(new);
+            let contact = self.contacts.entry(address.clone()).or_insert_with(new);
+            // The client needs them most when the server that has reported them is gone.
+            if !reported.is_empty() {
+                contact.reported = reported;
+            }
         }
         let mut serving = Vec::from_iter(self.answers().filter(|(.., it)| self.serves(it)));
         serving.sort_by_key(|(_, origin, _)| std::cmp::Reverse(*origin));

@@ -13,7 +13,7 @@ use super::identity::Identity;
 use crate::cluster::Cluster;
 use crate::runtime::Runtime;
 use crate::status::{Roster, RosterEntry, names};
-use crate::wire::{Framed, Operation, Request, Response};
+use crate::wire::{FOUNDING, Framed, Operation, Request, Response};
 
 /// The time-out for a stream. It is shorter than that of a request's first attempt, so that the request is known to be unsent.
 const CONNECT: Duration = Duration::from_millis(800);
@@ -42,6 +42,8 @@ pub(crate) struct Answer {
     pub(super) is_restored: Option<bool>,
     /// Whether the server takes requests that travel together.
     pub(super) joins: bool,
+    /// The IP addresses and ports of the nodes that announce host names.
+    pub(super) detours: Vec<(NodeId, String)>,
 }
 
 /// A connection, and the nodes that its other end has proved to be.
@@ -65,6 +67,18 @@ impl Greeter {
             (Some(ours), Some(id)) if ours.id.0 != id => Err(answer.refusal()),
             _ => Ok((framed, answer)),
         }
+    }
+
+    /// Tells the server at `address` to found its cluster. Such a server has no roster yet.
+    pub(super) async fn init(&self, address: &str) -> io::Result<Response> {
+        let sockets = self.network.resolve(address).await?;
+        let opened = Box::pin(self.open(&sockets, None));
+        let (mut framed, _) = self.runtime.timeout_io(HANDSHAKE, opened).await?;
+        let request = Request::Admin(Operation::Init(self.cluster.as_ref().map(|it| it.id)));
+        let response = self
+            .runtime
+            .timeout_io(FOUNDING + HANDSHAKE, framed.exchange(&request));
+        response.await.map_err(|error| unexpected(Err(error)))
     }
 
     /// Asks for the roster, or else for the parts that an earlier release knows. Such a server closes
@@ -110,6 +124,7 @@ impl Greeter {
             roster: None,
             is_restored: None,
             joins: false,
+            detours: Vec::new(),
         };
         Ok((secured, answer))
     }
@@ -165,6 +180,7 @@ impl From<Roster> for Answer {
             roster: Some(roster.entries),
             is_restored: roster.is_restored,
             joins: roster.joins == Some(true),
+            detours: roster.detours.unwrap_or_default(),
         }
     }
 }

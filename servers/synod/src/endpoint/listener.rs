@@ -30,7 +30,7 @@ const UNDER_WAY: usize = 4096;
 const BATCH: usize = 256;
 
 /// The time-out for the handshake of the security layer.
-const HANDSHAKE: Duration = Duration::from_secs(5);
+pub(super) const HANDSHAKE: Duration = Duration::from_secs(5);
 
 /// How long a refusal may delay the next connection.
 const REFUSAL: Duration = Duration::from_millis(200);

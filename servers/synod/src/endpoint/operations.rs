@@ -88,7 +88,14 @@ impl Operations {
                     let records = &self.readiness.engine.lock().records;
                     (records.version(), records.last_old())
                 };
+                if self.readiness.engine.database.is_lost() {
+                    details.counters.push(("database_lost".into(), 1));
+                }
+                let intake = self.readiness.engine.lock().comparisons.intake.upgrade();
+                let received = intake.map(|it| ("repair_bytes".into(), lock(&it).received_bytes));
+                details.counters.extend(received);
                 let lifecycle = lock(&self.lifecycle);
+                details.links.retain(|it| !lifecycle.unheard.contains(it));
                 details.counters.extend([
                     ("application_version".into(), version.into()),
                     ("last_old_entry".into(), last_old),
@@ -131,6 +138,7 @@ impl Operations {
             }
             Operation::Roster => {
                 let report = node.report().await?;
+                let detours = lock(&self.lifecycle).detours_for_clients();
                 let contacts = &mut lock(&self.lifecycle).contacts;
                 contacts.observe(&report.status, report.cluster);
                 contacts.observe_links(report.links);
@@ -144,6 +152,7 @@ impl Operations {
                     longest_command: Some(self.longest_command as u64),
                     is_restored,
                     joins: is_restored.map(|_| true),
+                    detours: is_restored.map(|_| detours),
                 })))
             }
             Operation::Ready => {
@@ -159,6 +168,7 @@ impl Operations {
                     Ok(None) | Err(_) => Response::Unfinished("the comparison is under way".into()),
                 })
             }
+            Operation::Init(_) => Err(super::init::EXISTS.into()),
             Operation::Backup(_) => Err("a backup needs a connection of its own".into()),
         }
     }

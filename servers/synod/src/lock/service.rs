@@ -11,7 +11,7 @@ use crate::endpoint::Rules;
 use crate::engine::{App as _, Raw};
 use crate::error::StartError;
 use crate::server::service_tasks::{LockTicks, tick_always};
-use crate::server::{Server, ServerBuilder};
+use crate::server::{Server, ServerBuilder, host};
 
 /// A running node of a cluster that serves locks. Dropping it starts a graceful shutdown.
 #[derive(Debug)]
@@ -36,7 +36,7 @@ impl LockService {
         rules.release.version = app.version();
         rules.awaits_all_members = true;
         rules.changes = Some(Arc::new(move |query| lock_changes(&watches, query)));
-        let server = builder.host(Box::new(app), rules).await?;
+        let server = host(builder, Box::new(app), rules).await?;
         tick_always(server.endpoint(), LockTicks::new(server.raw_client()));
         Ok(Self { server })
     }

@@ -19,6 +19,10 @@ const BUILD: &str = "#build ";
 /// The beginning of each service in a [`Release`].
 const SERVICE: &str = "#service ";
 
+/// A further founder of the nodes that wait for an operator. No node can have this name, so a peer
+/// of any release that would found by itself finds another list, and waits.
+pub(super) const OPERATOR: &str = "#init";
+
 /// The name under which a node announces, as if it were a service, that it supports format 2.
 pub(crate) const FORMAT_2: &str = "format 2";
 
@@ -49,6 +53,9 @@ pub(crate) struct Announcement {
     pub(crate) protocol: Option<String>,
     /// The announcements of releases up to 0.1.3 end before it.
     pub(crate) past: Option<Past>,
+    /// The IP addresses of the sender and of its linked peers. The file has none, and the
+    /// announcements of releases up to 0.1.4 end before them.
+    pub(crate) ips: Option<Vec<(NodeId, String)>>,
 }
 
 /// The history of a node's directory, which a compacted log no longer shows.
@@ -124,8 +131,13 @@ impl Announcement {
         !self.waits_with.is_empty()
     }
 
+    /// Returns whether this node waits, and founds a cluster only at the command of an operator.
+    pub(crate) fn waits_for_init(&self) -> bool {
+        self.waits_with.iter().any(|it| it == OPERATOR)
+    }
+
     /// Returns whether this node waits, and is among the founders in its settings.
-    pub(super) fn is_listed_founder(&self) -> bool {
+    pub(crate) fn is_listed_founder(&self) -> bool {
         self.own.name.iter().any(|it| self.waits_with.contains(it))
     }
 
@@ -277,7 +289,7 @@ fn is_unspecified(address: &str) -> bool {
 synod_core::codec! {
     struct Announcement {
         own, waits_with, sees_cluster, may_found, founders, key, has_data, view, others, unix_ms,
-        protocol as trailing, past as trailing,
+        protocol as trailing, past as trailing, ips as trailing,
     };
     struct Past { has_voted, is_restored };
     struct Contact { node, name, address, client_address, edition, former, release };

@@ -398,7 +398,7 @@ impl Contacts {
             .collect()
     }
 
-    fn contact(&self, node: NodeId) -> Option<Cow<'_, Contact>> {
+    pub(super) fn contact(&self, node: NodeId) -> Option<Cow<'_, Contact>> {
         if node == self.announcement.own.node {
             return Some(Cow::Borrowed(&self.announcement.own));
         }

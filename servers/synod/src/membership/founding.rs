@@ -9,6 +9,9 @@
 //! 2. The *founders* are the ids in these surveys. A waiting node that finds its id among the founders of a peer adopts them.
 //! 3. Nodes with different founders never exchange addresses, so they never have a link. That happens if a volume is
 //!    emptied during the founding. At most one of the two sets has a majority, because a node adopts only one.
+//! 4. Of nodes that wait for an operator, only the one with the command counts surveys, and only
+//!    those after the command. The command is neither stored nor passed on, so it cannot found a
+//!    later cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,6 +22,10 @@ use super::identity::NO_FOUNDER;
 use crate::addresses::Names;
 use crate::cause::Cause;
 
+/// The reason why a node waits although all founders are present and empty.
+const AWAITS_INIT: &str = "is empty, and waits for `synod-ctl init`: run that only for a new cluster. \
+     Otherwise check that its volume is mounted, and if all volumes are lost, restore a backup";
+
 /// The surveys of a waiting node.
 #[derive(Clone, Default)]
 pub(crate) struct Founding {
@@ -26,6 +33,8 @@ pub(crate) struct Founding {
     candidates: Option<Vec<NodeId>>,
     /// The key of the cluster and the id with which each name has last answered as a voter.
     voters: BTreeMap<Option<String>, (u64, NodeId)>,
+    /// Whether an operator's command to found waits for its answer.
+    is_ordered: bool,
 }
 
 /// The result of a survey.
@@ -44,6 +53,12 @@ pub(crate) enum Arrival {
 }
 
 impl Founding {
+    /// Begins or ends an operator's command. No earlier survey counts for it.
+    pub(super) fn set_ordered(&mut self, is_ordered: bool) {
+        self.is_ordered = is_ordered;
+        self.candidates = None;
+    }
+
     /// Decides from the answers of one survey by address. After `Confirm`, the next survey must
     /// have only answers to later inquiries.
     pub(crate) fn decide(
@@ -77,6 +92,7 @@ impl Founding {
             return Arrival::Wait(Cause::ToldToJoin);
         }
         match all_waiting(own, listed, answers) {
+            Ok(_) if own.waits_for_init() && !self.is_ordered => Arrival::Wait(AWAITS_INIT.into()),
             Ok(_)
                 if answers
                     .values()
@@ -114,7 +130,10 @@ fn all_waiting(
     listed: &Names,
     answers: &BTreeMap<String, Announcement>,
 ) -> Result<Vec<NodeId>, Cause> {
-    let rule = "is empty, and founds a cluster when all listed nodes are present and empty";
+    let rule = match own.waits_for_init() {
+        true => "is empty, and `synod-ctl init` needs all founders present and empty",
+        false => "is empty, and founds a cluster when all listed nodes are present and empty",
+    };
     let mistake = |why: &str| Err(Cause::Other(format!("{rule}: {why}")));
     let founders = &own.waits_with;
     if !own.is_listed_founder() {
@@ -128,7 +147,13 @@ fn all_waiting(
         .any(|announcement| announcement.sees_cluster)
     {
         let text = "is empty, and a peer has a cluster: it looks for that among the listed nodes";
-        return Err(Cause::Awaits(text.into()));
+        // An operator's command must fail, and not wait until that peer falls silent.
+        let cause = if own.waits_for_init() {
+            Cause::Other
+        } else {
+            Cause::Awaits
+        };
+        return Err(cause(text.into()));
     }
     for (name, address) in listed
         .iter()
@@ -142,6 +167,11 @@ fn all_waiting(
         }
         if announcement.waits_with == [NO_FOUNDER] {
             return mistake(&format!("{name} is told to join"));
+        }
+        if announcement.waits_for_init() != own.waits_for_init() {
+            return mistake(&format!(
+                "only one of {name} and this node is set to wait for `init`"
+            ));
         }
         // With the lists a, b, c and a to e, both a, b and c, d, e would be majorities.
         if announcement.waits_with != own.waits_with {

@@ -11,17 +11,22 @@ use synod_core::machine::LinkId;
 use synod_core::{Instant, NodeId};
 
 use super::contacts::Source;
+use super::locations::Locations;
 use super::{Announcement, Contact, Contacts, Output, Reply};
 use crate::cause::Cause;
 
 /// The time between two inquiries to a peer without a link.
 const RETRY: Duration = Duration::from_secs(1);
 
+/// The time without a reply after which a host name may lead to a former IP address.
+const OVERDUE: Duration = Duration::from_millis(500);
+
 /// The inquiries of a node.
 #[derive(Default)]
 pub(super) struct Gossip {
     /// The links that are up.
     pub(super) links: BTreeMap<NodeId, LinkId>,
+    pub(super) locations: Locations,
     asked: BTreeMap<String, Asked>,
     under_way: BTreeSet<String>,
 }
@@ -31,6 +36,10 @@ pub(super) struct Gossip {
 struct Asked {
     /// The age of this process at that time.
     at: Duration,
+    /// Whether it has been under way for [`OVERDUE`].
+    is_overdue: bool,
+    /// The peer whose host name this address stands in for.
+    detour_to: Option<NodeId>,
     link: Option<LinkId>,
     news: Announcement,
     /// The latest reply, perhaps to an earlier inquiry.
@@ -44,14 +53,21 @@ impl Gossip {
     pub(super) fn ask(&mut self, contacts: &Contacts, age: Duration) -> Vec<Output> {
         let announcement = contacts.announcement();
         let news = announcement.news();
-        let targets = self.targets(contacts);
+        let peers = contacts.peers();
+        self.locations.peers.retain(|it, _| peers.contains_key(it));
+        for (address, asked) in &mut self.asked {
+            asked.is_overdue = self.under_way.contains(address) && age >= asked.at + OVERDUE;
+        }
+        let detour =
+            |(peer, at): (&NodeId, &String)| Some((self.detour(contacts, *peer, at)?, *peer));
+        let mut detours = BTreeMap::from_iter(peers.iter().filter_map(detour));
+        let mut targets = self.targets(contacts);
+        detours.retain(|it, _| !targets.contains_key(it));
+        targets.extend(detours.keys().map(|it| (it.clone(), None)));
         self.asked.retain(|it, _| targets.contains_key(it));
 
         // The missing peer may get a wrong address of this node from the others, as after a clone.
-        let lacks_link = contacts
-            .peers()
-            .keys()
-            .any(|it| !self.links.contains_key(it));
+        let lacks_link = peers.keys().any(|it| !self.links.contains_key(it));
 
         let mut inquiries = Vec::new();
         for (address, peer) in targets {
@@ -72,11 +88,13 @@ impl Gossip {
             asked.at = age;
             asked.link = link;
             asked.news = news.clone();
+            asked.detour_to = detours.get(&address).copied();
+            // The address of a name may have a new node by now.
+            let expected = peer.filter(|_| !is_named || link.is_some());
             inquiries.push(Output::Ask {
                 address,
-                // The address of a name may have a new node by now.
-                expected: peer.filter(|_| !is_named || link.is_some()),
-                announcement: Box::new(announcement.clone()),
+                expected: expected.or(asked.detour_to),
+                announcement: Box::new(self.locations.added_to(announcement.clone(), &self.links)),
             });
         }
         inquiries
@@ -97,9 +115,14 @@ impl Gossip {
                 && !contacts
                     .address(node)
                     .is_some_and(|it| self.is_at(node, &it));
-            if contacts.meet(announcement, Source::Answer, now) && (is_in_use || is_better) {
-                contacts.reached.insert(node, at.into());
+            if contacts.meet(announcement, Source::Answer, now) {
+                self.locations.learn(announcement, &self.links);
+                if is_in_use || is_better {
+                    contacts.reached.insert(node, at.into());
+                }
             }
+        } else if let Some(peer) = self.asked.get(at).and_then(|it| it.detour_to) {
+            self.locations.forget(peer, at);
         }
 
         self.under_way.remove(at);
@@ -108,6 +131,19 @@ impl Gossip {
             asked.replied_during = asked.link;
         }
         self.pin(contacts);
+    }
+
+    /// Returns the address to dial for a peer: `address`, unless only its detour answers.
+    pub(super) fn route(&self, contacts: &Contacts, peer: NodeId, address: String) -> String {
+        let detour = self.detour(contacts, peer, &address);
+        detour.filter(|it| self.is_at(peer, it)).unwrap_or(address)
+    }
+
+    /// Returns the IP address and port of a peer that does not answer at its `address`.
+    fn detour(&self, contacts: &Contacts, peer: NodeId, address: &str) -> Option<String> {
+        let asked = self.asked.get(address)?;
+        let has_failed = asked.is_overdue || asked.reply.is_some() && !self.is_at(peer, address);
+        has_failed.then(|| self.locations.detour(contacts, peer, address))?
     }
 
     /// Pins each peer to the address at which it has answered during its present link.

@@ -7,7 +7,7 @@ use synod_core::NodeId;
 use synod_core::replication::StoredNode;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::announcement::Past;
+use super::announcement::{OPERATOR, Past};
 use super::{Announcement, Contact, Contacts, Release};
 use crate::addresses::Names;
 
@@ -23,6 +23,8 @@ pub(crate) struct Setup {
     pub(crate) founders: Vec<String>,
     /// Whether an empty node only joins a cluster. Otherwise it may found one.
     pub(crate) joins: bool,
+    pub(crate) waits_for_init: bool,
+    pub(crate) is_on_tcp: bool,
     pub(crate) replaces_lost: bool,
     pub(crate) founder_timeout: Duration,
     pub(crate) is_founder_optional: bool,
@@ -113,6 +115,7 @@ impl Setup {
         announcement.waits_with = match log {
             Some(_) => Vec::new(),
             None if self.joins && self.name().is_some() => vec![NO_FOUNDER.into()],
+            None if self.waits_for_init => [&self.founders[..], &[OPERATOR.into()]].concat(),
             None => self.founders.clone(),
         };
         announcement.may_found = false;

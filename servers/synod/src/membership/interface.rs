@@ -1,6 +1,7 @@
 //! The inputs and outputs of the machine.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use synod_core::machine::{ClusterKey, LinkId};
@@ -16,6 +17,10 @@ use crate::failure::CORRECT_STORAGE;
 pub(crate) enum Input {
     /// Time has passed, and these links are up.
     Tick(BTreeMap<NodeId, LinkId>),
+    /// The links to these peers are up, and bring nothing.
+    Unheard(Vec<NodeId>),
+    /// This process has this IP address.
+    Located(IpAddr),
     /// The inquiry to this address has ended.
     Reply(String, Reply),
     /// The inquiry to this address was refused by a process of `d84831b1` with the id of this node.

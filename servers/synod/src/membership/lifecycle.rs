@@ -11,9 +11,9 @@ use synod_core::{Instant, NodeId, Status};
 #[cfg(test)]
 use super::Bug;
 use super::contacts::Source;
-use super::founding::Founding;
+use super::founding::{Arrival, Founding};
 use super::gossip::Gossip;
-use super::reports::Reports;
+use super::reports::{Reports, unheard};
 use super::succession::{self, Obstacle, Succession};
 use super::{
     Announcement, Contact, Contacts, Input, Output, Reply, Report, Setup, Stop, StorageKind, Volume,
@@ -37,6 +37,11 @@ pub(crate) struct Lifecycle {
     pub(crate) contacts: Contacts,
     /// Whether the log may have voted as an older copy since this start.
     pub(crate) has_voted_as_copy: bool,
+    /// The peers whose links are up, and bring nothing.
+    pub(crate) unheard: Vec<NodeId>,
+    /// The result of the last survey of this named node, since the last command to found, with the
+    /// failures by address.
+    pub(crate) arrival: Option<(Arrival, Vec<(String, Cause)>)>,
     setup: Setup,
     phase: Phase,
     began: Instant,
@@ -124,6 +129,8 @@ impl Lifecycle {
             Phase::Starting(Vec::new())
         };
 
+        let mut gossip = Gossip::default();
+        gossip.locations.is_on_tcp = setup.is_on_tcp;
         Ok(Self {
             has_new_id: contacts.own().is_waiting() && stored.is_none(),
             may_be_misnamed,
@@ -132,12 +139,14 @@ impl Lifecycle {
             succession: Succession::new(setup.replaces_lost, volume.regrow),
             contacts,
             has_voted_as_copy: false,
+            arrival: None,
+            unheard: Vec::new(),
             setup,
             phase,
             began: now,
             age: Duration::ZERO,
             founding: Founding::default(),
-            gossip: Gossip::default(),
+            gossip,
             reports: Reports::default(),
             dialled: BTreeMap::new(),
             has_had_link: false,
@@ -170,6 +179,8 @@ impl Lifecycle {
                 self.gossip.links = links;
                 self.gossip.pin(&mut self.contacts);
             }
+            Input::Unheard(peers) => self.unheard = peers,
+            Input::Located(ip) => self.gossip.locations.own = Some(ip),
             Input::Reply(address, reply) => self.on_reply(&address, reply, now),
             Input::Twin(address) => self.on_twin(&address, now),
             Input::Log(status, key) => {
@@ -206,8 +217,10 @@ impl Lifecycle {
             let address = self.contacts.address(call.own.node);
             self.gossip.repeat(&address.unwrap_or_default());
             self.contested.insert(call.own.node, (call.clone(), now));
-        } else if call.has_data || self.contacts.own().other_protocol(call).is_none() {
-            self.contacts.meet(call, Source::Call, now);
+        } else if (call.has_data || self.contacts.own().other_protocol(call).is_none())
+            && self.contacts.meet(call, Source::Call, now)
+        {
+            self.gossip.locations.learn(call, &self.gossip.links);
         }
 
         // A caller that has moved learns which of its addresses this node would know after a
@@ -220,7 +233,20 @@ impl Lifecycle {
         {
             listed.clone_from(durable);
         }
-        answer
+        self.gossip.locations.added_to(answer, &self.gossip.links)
+    }
+
+    /// Returns the address at which to dial a peer.
+    pub(crate) fn route(&self, peer: NodeId) -> Option<String> {
+        let address = self.contacts.peers().remove(&peer)?;
+        Some(self.gossip.route(&self.contacts, peer, address))
+    }
+
+    /// Returns the IP addresses and ports at which clients find the nodes that have host names.
+    pub(crate) fn detours_for_clients(&self) -> Vec<(NodeId, String)> {
+        self.gossip
+            .locations
+            .for_clients(&self.contacts, &self.gossip.links)
     }
 
     pub(crate) fn poll(&mut self) -> Option<Output> {
@@ -383,6 +409,7 @@ impl Lifecycle {
             .conditions(&self.contacts, &self.gossip, self.age);
         let step = self.succession.next_step(&self.contacts, &mut conditions);
         conditions.extend(self.unfinished_founding());
+        conditions.extend(self.unheard.iter().map(|it| unheard(*it, &self.contacts)));
         self.report(conditions);
         self.outputs.extend(step.map(Output::Change));
     }
@@ -395,7 +422,7 @@ impl Lifecycle {
         }
         for (peer, address) in peers {
             if self.may_link(peer, &address) {
-                self.link(peer, address);
+                self.link(peer, self.gossip.route(&self.contacts, peer, address));
             }
         }
     }

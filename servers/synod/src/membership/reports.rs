@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use synod_core::NodeId;
+
 use super::gossip::Gossip;
 use super::{Contacts, Report, View};
 use crate::cause::Cause;
@@ -81,6 +83,14 @@ impl Reports {
             removed,
         })
     }
+}
+
+/// Returns the warning about a peer whose link brings nothing.
+pub(super) fn unheard(peer: NodeId, contacts: &Contacts) -> Report {
+    Report::Warning(Cause::Other(format!(
+        "hears nothing from {} on an open connection: that node hangs, or the network drops packets",
+        contacts.label(peer)
+    )))
 }
 
 /// Returns the other processes with the name of this voter. Only the voter itself is sure that it

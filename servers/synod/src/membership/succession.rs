@@ -169,7 +169,7 @@ pub(super) fn check_recovery(
     };
     if status.last == LogIndex::START {
         let why = "this node has no data to recover; if no node has any, empty all volumes, and \
-                   restore a backup or start the nodes without `join`";
+                   restore a backup or found a new cluster";
         return refuse(why, false);
     }
     if contacts.is_outside() || !members.has(status.node) {

@@ -6,9 +6,10 @@ use futures::executor::block_on;
 use synod_core::StateMachine;
 use synod_node::backup::{RestoreOptions, RestoreReport};
 
-use super::builder::{ServerBuilder, Settings, adjusted};
+use super::builder::{ServerBuilder, adjusted};
 use super::event::Event;
 use super::protocol::Builders;
+use super::settings::Settings;
 use super::{directory, ignored_settings, own_storage, settings_check};
 use crate::durable::Durable;
 use crate::engine::{App, Engine, OnDisk};
@@ -129,7 +130,9 @@ fn fill_directory(
     let mut report = if let Some(storage) = &builder.storage {
         directory::prepare(data, &settings.cluster, &settings.wording)?;
         let found = block_on(storage.restore()).map_err(|it| StartError::Restore(it.into()))?;
-        let has_announcement = data.has(directory::MEMBERS).map_err(failed)?;
+        // A node that has only offered its id for a founding has no data.
+        let has_announcement = data.has(directory::MEMBERS).map_err(failed)?
+            && !directory::read_announcement(data).is_some_and(|it| it.is_waiting());
         if has_announcement || found.state.is_some() || found.snapshot.is_some() {
             let why = "it or its storage has data; a restore needs both empty";
             return Err(StartError::directory(data, why));

@@ -1,6 +1,5 @@
-//! The settings of a server.
+//! The builder of a server.
 
-use std::collections::BTreeSet;
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
@@ -16,19 +15,16 @@ use synod_zab::ConfigBuilder as ZabBuilder;
 
 use super::event::Event;
 use super::protocol::{Builders, Protocol};
-use super::reporter::{LogLine, Receivers};
+use super::reporter::LogLine;
+use super::settings::Settings;
 use crate::builtin::BuiltIn;
-use crate::cause::Wording;
+use crate::cause::Advise;
 use crate::cluster::Cluster;
-use crate::engine::Options;
 use crate::files::DataDirectory;
 use crate::verification::Divergence;
 
 pub(super) type Adjustments<T> = Vec<Box<dyn FnOnce(T) -> T + Send>>;
 pub(super) type WrapStorage = Box<dyn FnOnce(Wal) -> Box<dyn LogStorage> + Send>;
-
-/// The default time between two comparisons of the replicas.
-pub(super) const VERIFY_EVERY: Duration = Duration::from_secs(60);
 
 /// A builder of a [`Server`](crate::Server). [`peers`](Self::peers) and [`data`](Self::data) are required;
 /// [`start`](Self::start) checks all settings. A setting that cannot take effect causes an
@@ -42,85 +38,10 @@ pub struct ServerBuilder {
     pub(super) wrap_storage: Option<WrapStorage>,
 }
 
-/// The settings that are plain values.
-pub(super) struct Settings {
-    pub(super) cluster: Cluster,
-    /// A named node learns its id from its directory.
-    pub(super) id: NodeId,
-    pub(super) name: Option<String>,
-    pub(super) peers: String,
-    pub(super) data: DataDirectory,
-    pub(super) found: bool,
-    pub(super) join: bool,
-    pub(super) protocol: Protocol,
-    /// The methods among `raft`, `paxos` and `zab` that the application has called.
-    pub(super) tuned: Vec<&'static str>,
-    pub(super) listen: Option<String>,
-    pub(super) clients: Option<String>,
-    pub(super) peer_network: Option<Arc<dyn Network>>,
-    pub(super) client_network: Option<Arc<dyn Network>>,
-    pub(super) founder_timeout: Duration,
-    pub(super) is_founder_optional: bool,
-    /// The names of the first voters, unless these are all peers.
-    pub(super) founders: Option<String>,
-    pub(super) replaces_lost: bool,
-    pub(super) client_memory: usize,
-    /// Whether watches count towards `client_memory`.
-    pub(super) counts_watches: bool,
-    pub(super) engine: Options,
-    pub(super) services: BTreeSet<BuiltIn>,
-    pub(super) receivers: Receivers,
-    pub(super) wording: Wording,
-    /// Whether the database had content before the first entry.
-    pub(super) imports: bool,
-    pub(super) node: synod_node::ConfigBuilder,
-    pub(super) wal: WalConfig,
-    /// The layers for peers and for clients.
-    pub(super) security: Option<[Arc<dyn Security>; 2]>,
-    pub(super) rights: Option<String>,
-    #[cfg(feature = "tls")]
-    pub(super) tls: Option<crate::tls::TlsFiles>,
-}
-
 /// Returns a builder with the defaults.
 pub(super) fn new(cluster: Cluster, id: NodeId, name: Option<String>) -> ServerBuilder {
-    let settings = Settings {
-        node: synod_node::Config::builder().name(cluster.name.as_deref().unwrap_or("synod")),
-        cluster,
-        id,
-        wording: Wording::new(name.clone()),
-        name,
-        peers: String::new(),
-        data: DataDirectory::default(),
-        found: false,
-        join: false,
-        protocol: Protocol::default(),
-        tuned: Vec::new(),
-        listen: None,
-        clients: None,
-        peer_network: None,
-        client_network: None,
-        founder_timeout: Duration::from_secs(60),
-        is_founder_optional: false,
-        founders: None,
-        replaces_lost: false,
-        client_memory: 256 << 20,
-        counts_watches: false,
-        engine: Options {
-            verify_every: Some(VERIFY_EVERY),
-            ..Options::default()
-        },
-        services: BTreeSet::new(),
-        receivers: Receivers::default(),
-        imports: false,
-        wal: WalConfig::default(),
-        security: None,
-        rights: None,
-        #[cfg(feature = "tls")]
-        tls: None,
-    };
     ServerBuilder {
-        settings,
+        settings: Settings::new(cluster, id, name),
         adjust_protocols: Vec::new(),
         adjust_transport: Vec::new(),
         storage: None,
@@ -144,12 +65,7 @@ impl ServerBuilder {
     /// Sets the directory for the log and the snapshots of this node.
     pub fn data(self, directory: impl Into<PathBuf>) -> Self {
         let path = directory.into();
-        self.directory(DataDirectory { path, memory: None })
-    }
-
-    pub(crate) fn directory(mut self, directory: DataDirectory) -> Self {
-        self.settings.data = directory;
-        self
+        on_directory(self, DataDirectory { path, memory: None })
     }
 
     /// Sets whether an empty directory founds a new cluster together with the peers. A directory with data is always
@@ -163,10 +79,33 @@ impl ServerBuilder {
     /// Sets whether this node never founds a cluster. On an empty directory it then waits until a
     /// running cluster has added it, and learns the members from there. Default: `false`.
     ///
-    /// Set it on all [named](crate::Server::named) nodes once their cluster is founded, and leave
-    /// it on. Volumes that are missing or empty then lead to no new cluster.
+    /// [Named](crate::Server::named) nodes have [`wait_for_init`](Self::wait_for_init), which fits
+    /// their first start, too.
     pub fn join(mut self, joins: bool) -> Self {
         self.settings.join = joins;
+        self
+    }
+
+    /// Sets whether empty [named](crate::Server::named) nodes create a cluster only at the command
+    /// of an operator: `synod-ctl init`, or [`Admin::init`](crate::Admin::init). They join an
+    /// existing cluster without it. Default: `false`.
+    ///
+    /// Set it on all nodes, and leave it on. Volumes that are missing or empty then lead to no new
+    /// cluster. The command arrives at the port for [`clients`](Self::clients), while
+    /// [`start`](Self::start) waits. With [`join`](Self::join), a node takes no such command.
+    pub const fn wait_for_init(mut self, waits: bool) -> Self {
+        self.settings.waits_for_init = waits;
+        self
+    }
+
+    /// Sets whether this node is a [witness](crate::manual::operating::witness): it votes and stores
+    /// the log and the snapshot, but applies no command. This needs Raft. Default: `false`.
+    pub fn witness(mut self, is_witness: bool) -> Self {
+        self.settings.is_witness = is_witness;
+        self.adjust_protocols.push(Box::new(move |all| Builders {
+            raft: all.raft.witness(is_witness),
+            ..all
+        }));
         self
     }
 
@@ -457,6 +396,18 @@ impl ServerBuilder {
         self.wrap_storage = Some(Box::new(wrap));
         self
     }
+}
+
+/// Gives a server a directory, which may be in memory.
+pub(crate) fn on_directory(mut builder: ServerBuilder, directory: DataDirectory) -> ServerBuilder {
+    builder.settings.data = directory;
+    builder
+}
+
+/// Gives a server the advice of its program.
+pub fn advise(mut builder: ServerBuilder, advise: Advise) -> ServerBuilder {
+    builder.settings.wording.advise = Some(advise);
+    builder
 }
 
 pub(super) fn adjusted<T>(value: T, adjustments: Adjustments<T>) -> T {

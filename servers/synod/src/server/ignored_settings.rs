@@ -6,9 +6,10 @@ use synod_core::replication::StoredNode;
 use synod_node::ApplyOn;
 use synod_node::wal::WalConfig;
 
-use super::builder::{ServerBuilder, Settings, VERIFY_EVERY};
+use super::builder::ServerBuilder;
 use super::event::Event;
 use super::protocol::{Builders, Protocol, lacks_fast_quorums};
+use super::settings::{Settings, VERIFY_EVERY};
 use crate::verification::Divergence;
 
 /// Returns the warnings about settings that another setting cancels, or the kind of the state.

@@ -12,12 +12,12 @@ use synod_monitor::Task;
 use synod_node::stream::{ANY_NODE, HandshakeError, Refusal, TransportEvent};
 use synod_time::timeout_at;
 
-use super::builder::Settings;
 use super::directory;
 use super::event::{Event, Observer};
 use super::peer_links::Links;
 use super::peer_request::{PeerRequest, announcement_of};
 use super::reporter::Reporter;
+use super::settings::Settings;
 use super::shutdown_guard::InUse;
 use crate::cause::Cause;
 use crate::endpoint::Endpoint;
@@ -26,6 +26,9 @@ use crate::membership::{Announcement, Input, Lifecycle, Output, Reply, Step, Sto
 use crate::runtime::{Runtime, lock};
 use crate::status::names;
 use crate::{durable, recovery_order};
+
+/// The ticks after which a quiet link gets a ping, and within which its peer must answer.
+const QUIET_TICKS: u32 = 10;
 
 /// The driver of a node's [`Lifecycle`].
 pub(super) struct Driver {
@@ -87,6 +90,7 @@ impl Driver {
                 {
                     handle(Input::Log(Box::new(report.status), report.cluster));
                     server.gate.confirm_time();
+                    handle(Input::Unheard(self.io.links.unheard(QUIET_TICKS)));
                 }
                 handle(Input::Tick(self.io.links.linked()));
                 tick = runtime.now() + lock(&lifecycle).pause();

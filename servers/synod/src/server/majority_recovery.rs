@@ -21,11 +21,11 @@ use synod_raft::Raft;
 use synod_store::system::{remove_file, sync_directory};
 use synod_zab::Zab;
 
-use super::builder::Settings;
 use super::directory::{log_files, of_directory, stored_wording};
 use super::event::Event;
 use super::own_storage;
 use super::protocol::{ProtocolConfig, examine};
+use super::settings::Settings;
 use crate::engine::Engine;
 use crate::error::StartError;
 use crate::files::{DataDirectory, OWN_STORAGE};

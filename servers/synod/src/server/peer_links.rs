@@ -18,6 +18,7 @@ pub(super) trait Links: Send + Sync {
     fn remove(&self, peer: NodeId);
     fn close(&self);
     fn linked(&self) -> BTreeMap<NodeId, LinkId>;
+    fn unheard(&self, patience: u32) -> Vec<NodeId>;
     async fn inquire(
         &self,
         peer: NodeId,
@@ -54,6 +55,10 @@ impl<M: Send> Links for (StreamTransport<M>, Arc<Reachability>) {
 
     fn linked(&self) -> BTreeMap<NodeId, LinkId> {
         self.0.links().into_iter().collect()
+    }
+
+    fn unheard(&self, patience: u32) -> Vec<NodeId> {
+        self.0.unheard(patience)
     }
 
     async fn inquire(

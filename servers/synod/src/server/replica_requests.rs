@@ -34,7 +34,8 @@ impl Members<'_> {
         self.ask(node, PeerRequest::Digest { index, version }).await
     }
 
-    /// Sends the part with this number, once the receiver has room. A repetition has no effect.
+    /// Sends the parts from this number on, once the receiver has room for the first. Returns the
+    /// number of the first part that it lacks. A repetition has no effect.
     pub(super) async fn send(self, of: &Transfer, number: u64, part: Part) -> Result<u64, String> {
         let transfer = of.clone();
         let request = PeerRequest::SnapshotPart {
@@ -74,7 +75,7 @@ impl Members<'_> {
                 .answer(node, request)
                 .expect("a node can read its own requests"));
         }
-        let address = lock(&gate.lifecycle).contacts.peers().remove(&node);
+        let address = lock(&gate.lifecycle).route(node);
         let address = address.ok_or("its address is unknown")?;
         match self.links.inquire(node, &address, request).await {
             Ok((from, answer)) if from == node => Ok(answer),

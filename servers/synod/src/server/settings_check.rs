@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::builder::Settings;
 use super::protocol::Protocol;
+use super::settings::Settings;
 use crate::addresses::{Addresses, Names, check_tcp, parse_name, parse_names};
 use crate::error::StartError;
 use crate::membership::{Peers, Release, Setup};
@@ -24,6 +24,10 @@ pub(super) fn check(settings: &Settings, release: Release) -> Result<Setup, Star
             "is not set; give each node a directory of its own",
         ));
     }
+    if settings.is_witness && settings.protocol != Protocol::Raft {
+        let why = format!("needs Raft, and the protocol is {}", settings.protocol);
+        return Err(StartError::setting("witness", why));
+    }
     // The longest request and the longest response must fit.
     if settings.client_memory < 16 << 20 {
         let why = format!("{} bytes must be at least 16 MiB", settings.client_memory);
@@ -41,6 +45,8 @@ pub(super) fn check(settings: &Settings, release: Release) -> Result<Setup, Star
         peers,
         founders,
         joins: settings.join,
+        is_on_tcp: settings.peer_network.is_none(),
+        waits_for_init: settings.waits_for_init,
         replaces_lost: settings.replaces_lost,
         founder_timeout: settings.founder_timeout,
         is_founder_optional: settings.is_founder_optional,
@@ -92,6 +98,9 @@ fn numbered(settings: &Settings) -> Result<Peers, StartError> {
     let needs_names = "needs nodes with names; see Server::named";
     if settings.replaces_lost {
         return Err(StartError::setting("replace_lost", needs_names));
+    }
+    if settings.waits_for_init {
+        return Err(StartError::setting("wait_for_init", needs_names));
     }
     if settings.founders.is_some() {
         return Err(StartError::setting("founders", needs_names));

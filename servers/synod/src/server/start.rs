@@ -11,7 +11,7 @@
 //! The port for peers opens first, because an empty node must ask its peers whether to found or to
 //! join. The port for clients stays closed until then, so that a client tries another node instead
 //! of waiting for this one. It is only tried once earlier, so that an occupied port fails the start
-//! before any peer has met this node.
+//! before any peer has met this node. With `wait_for_init` it is open, for that command alone.
 //!
 //! A phase owns its files and ports, so an error or a dropped future releases them. A failed start
 //! also waits for its tasks as a shutdown does, by [`InUse`], so that the next attempt finds the
@@ -22,6 +22,7 @@ mod checked;
 mod joined;
 mod linked;
 mod opened;
+mod own_ip;
 mod ports;
 mod serving;
 
@@ -60,7 +61,7 @@ impl ServerBuilder {
         encode_state(&initial)
             .and_then(|bytes| decode_state::<S>(&bytes))
             .map_err(|error| StartError::setting("start", error))?;
-        self.host(Box::new(Typed(initial)), Rules::of::<S>()).await
+        host(self, Box::new(Typed(initial)), Rules::of::<S>()).await
     }
 
     /// Starts the server with a state in a database. The database must be empty, or belong to this
@@ -83,19 +84,7 @@ impl ServerBuilder {
     /// As for [`start`](Self::start).
     pub async fn start_durable<D: Durable>(mut self, database: D) -> Result<Server<D>, StartError> {
         self.adjust_protocols.insert(0, Box::new(Builders::frugal));
-        self.host(Box::new(OnDisk(database)), Rules::of::<D>())
-            .await
-    }
-
-    pub(crate) async fn host<S>(
-        self,
-        app: Box<dyn App>,
-        rules: Rules,
-    ) -> Result<Server<S>, StartError> {
-        Ok(Server {
-            running: launch(self, app, rules).await?,
-            state: PhantomData,
-        })
+        host(self, Box::new(OnDisk(database)), Rules::of::<D>()).await
     }
 
     /// Starts the server with a state machine over bytes, which has its own encoding and snapshots. The server adds
@@ -117,8 +106,20 @@ impl ServerBuilder {
             return Err(StartError::setting("start_raw", why));
         }
         let app = Box::new(Raw(state, Vec::new()));
-        self.host(app, Rules::default()).await
+        host(self, app, Rules::default()).await
     }
+}
+
+/// Starts a server with any kind of state.
+pub(crate) async fn host<S>(
+    builder: ServerBuilder,
+    app: Box<dyn App>,
+    rules: Rules,
+) -> Result<Server<S>, StartError> {
+    Ok(Server {
+        running: launch(builder, app, rules).await?,
+        state: PhantomData,
+    })
 }
 
 /// Boxed, so that the protocols are compiled with this crate and not again with each change of the application.

@@ -152,15 +152,18 @@ impl Host {
                 list.into_keys().collect(),
             )
         };
+        let is_guarded = self.never_founds && script.bug != Some(Bug::IgnoresJoin);
+        // No operator founds a second time, so the two settings must have the same effect.
+        let waits_for_init = is_guarded && script.seed.is_multiple_of(2);
         Setup {
             peers,
             founders,
             joins: match script.naming {
                 Naming::Numbers => self.joins,
-                Naming::Names | Naming::ReplaceLost => {
-                    self.never_founds && script.bug != Some(Bug::IgnoresJoin)
-                }
+                Naming::Names | Naming::ReplaceLost => is_guarded && !waits_for_init,
             },
+            waits_for_init,
+            is_on_tcp: false,
             replaces_lost: script.naming == Naming::ReplaceLost,
             founder_timeout: Duration::from_secs(60),
             is_founder_optional: false,

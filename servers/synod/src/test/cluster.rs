@@ -15,7 +15,7 @@ use crate::client::ClientBuilder;
 use crate::error::StartError;
 use crate::files::DataDirectory;
 use crate::runtime::lock;
-use crate::server::{Server, ServerBuilder};
+use crate::server::{Server, ServerBuilder, on_directory};
 
 /// The name of the cluster.
 const NAME: &str = "test";
@@ -119,11 +119,11 @@ impl MemoryCluster {
         };
         let listed = (1..=self.size).chain((!is_founder).then_some(node));
         let peers = listed.map(|peer| format!("{prefix}{peer}={},", self.address(peer)));
-        builder
+        let directory = self.host(&self.address(node), |host| host.data.clone());
+        on_directory(builder, directory)
             .peers(String::from_iter(peers))
             .peer_network(self.network(node))
             .client_network(self.interface(self.address(node), CLIENTS))
-            .directory(self.host(&self.address(node), |host| host.data.clone()))
     }
 
     /// Returns the builder of a remote client or an [`Admin`](crate::Admin).

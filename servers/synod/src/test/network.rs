@@ -21,7 +21,7 @@ use crate::client::ClientBuilder;
 use crate::files::DataDirectory;
 use crate::replicated::Replicated;
 use crate::runtime::{Runtime, fresh_seed, lock};
-use crate::server::Server;
+use crate::server::{Server, on_directory};
 
 const BINDS: &str = "the suite gets a runtime and its networks";
 const CLOSES: &str = "a closed stream delivers its bytes and its end, and can still be read";
@@ -143,12 +143,12 @@ async fn serves(hosts: &[Host]) -> Checked {
     let list = String::from_iter(list);
     let directories = [0, 1, 2].map(|k| DataDirectory::in_memory(&peers[k].1));
     let start = |k: usize| {
-        Server::named("suite", format!("n{k}"))
+        let builder = Server::named("suite", format!("n{k}"));
+        on_directory(builder, directories[k].clone())
             .peers(&list)
             .peer_network(Arc::clone(&peers[k].0))
             .clients(&clients[k].1)
             .client_network(Arc::clone(&clients[k].0))
-            .directory(directories[k].clone())
             .start(Text::default())
     };
     let mut servers = try_join_all([0, 1, 2].map(start)).await?;

@@ -39,6 +39,7 @@ fn requests_keep_their_bytes() {
         (Operation::Transfer(n4), "08 0400000000000000"),
         (Operation::Forget(n4), "09 0400000000000000"),
         (Operation::StepDown, "0a"),
+        (Operation::Init(None), "1200"),
         (Operation::Details, "0b"),
         (Operation::Recover, "0f"),
         (
@@ -190,6 +191,7 @@ fn a_roster_keeps_its_bytes_and_may_gain_fields() {
         longest_command: None,
         is_restored: None,
         joins: None,
+        detours: None,
     };
     let golden = "08 0100000000000000 0200000000000000 01 01000000 63 01 01000000 6b 01000000 \
                   0300000000000000 01 01000000 6e 01000000 61 01 01000000 62 01";
@@ -210,6 +212,12 @@ fn a_roster_keeps_its_bytes_and_may_gain_fields() {
         let end = [&[1, 5, 0, 0, 0, 0, 0, 0, 0], end].concat();
         assert!(roster.to_bytes().ends_with(&end));
     }
+    roster.detours = Some(vec![(NodeId(3), "d".into())]);
+    assert!(
+        roster
+            .to_bytes()
+            .ends_with(b"\x01\0\0\0\x03\0\0\0\0\0\0\0\x01\0\0\0d")
+    );
     let roster = Response::Roster(Box::new(roster));
     let later = (roster.clone(), 9_u64).to_bytes();
     assert_eq!(Response::decode_all(later).as_ref(), Ok(&roster));

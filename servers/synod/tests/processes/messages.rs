@@ -8,6 +8,7 @@ mod large;
 mod names;
 mod peers;
 mod tls;
+mod waits;
 
 use std::path::Path;
 use std::time::Duration;
@@ -46,6 +47,8 @@ async fn a_server_prints_every_message_of_its_page() {
         large::slow_transfer,
         large::stalled_transfer,
         large::lost_database,
+        waits::init,
+        waits::silent_peer,
         directories::wrong_directories,
         directories::damaged_directories,
         directories::failing_storages,

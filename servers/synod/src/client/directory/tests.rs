@@ -15,6 +15,7 @@ fn greet(directory: &mut Directory, steps: &str) -> String {
             ..RosterEntry::default()
         };
         let answer = Answer {
+            detours: Vec::new(),
             node: NodeId(1),
             cluster: Identity {
                 id: Some(7),

@@ -23,6 +23,20 @@ const CONFIRMATION: Duration = Duration::from_secs(5);
 const FOUNDING: Duration = Duration::from_secs(10);
 
 impl Lifecycle {
+    /// Lets this node found a cluster, until the command is withdrawn.
+    pub(crate) fn order_founding(&mut self) {
+        if self.contacts.own().is_waiting() {
+            self.founding.set_ordered(true);
+            self.gossip.begin_survey();
+            self.arrival = None;
+        }
+    }
+
+    /// Ends the command to found.
+    pub(crate) fn withdraw_order(&mut self) {
+        self.founding.set_ordered(false);
+    }
+
     /// Ends the wait of an empty node, if the replies allow that.
     pub(super) fn arrive(&mut self, now: Instant) {
         match &self.setup.peers {
@@ -108,6 +122,7 @@ impl Lifecycle {
         }
 
         let arrival = self.founding.decide(&own, &self.contacts.listed, &answers);
+        self.arrival = Some((arrival.clone(), failures.clone()));
         match &arrival {
             Arrival::Found(founders) => {
                 self.report(vec![Report::Notice(Cause::Founds)]);

@@ -9,8 +9,9 @@ use crate::engine::App;
 use crate::error::StartError;
 use crate::membership::{FORMAT_2, Peers, Setup};
 use crate::runtime::Runtime;
-use crate::server::builder::{Adjustments, ServerBuilder, Settings, WrapStorage, adjusted};
+use crate::server::builder::{Adjustments, ServerBuilder, WrapStorage, adjusted};
 use crate::server::protocol::Builders;
+use crate::server::settings::Settings;
 use crate::server::{ignored_settings, settings_check};
 use crate::verification::Divergence;
 

@@ -3,7 +3,9 @@
 
 use std::net::SocketAddr;
 
-use futures::future::{join, lazy};
+use futures::FutureExt as _;
+use futures::channel::oneshot;
+use futures::future::{OptionFuture, join, lazy};
 use synod_core::replicated_log::LogConfig;
 use synod_core::{Clock as _, NodeId};
 use synod_node::stream::Network;
@@ -12,13 +14,15 @@ use super::linked::{Linked, Log, Peers, start_log};
 use super::opened::Parts;
 use super::ports::listen_for_clients;
 use crate::addresses::{is_path, parse_address};
-use crate::endpoint::Reachability;
+use crate::endpoint::{InitPort, Reachability};
 use crate::error::StartError;
 use crate::membership::{Contacts, Input, Stop};
 use crate::runtime::lock;
-use crate::server::builder::Settings;
+use crate::server::event::Event;
+use crate::server::lifecycle_driver::Driver;
 use crate::server::own_storage::{self, NewStorage};
 use crate::server::protocol::Builders;
+use crate::server::settings::Settings;
 use crate::server::shutdown_guard::InUse;
 
 /// A server whose log has started. It answers no client yet.
@@ -45,8 +49,29 @@ impl<L: Log> Joined<L> {
         } = linked;
         let (runtime, settings) = (&parts.runtime, &parts.settings);
 
+        let waits_for_init = lock(&peers.lifecycle).contacts.own().waits_for_init();
+        let mut port = None;
+        if waits_for_init {
+            port = listen_for_clients(runtime, settings).await?;
+        }
+        let network = port.as_ref().map(|(network, _)| &**network);
+        let network = network.or(settings.client_network.as_deref());
+        if waits_for_init && network.is_none() {
+            let text = "has no port for clients, so `synod-ctl init` must go to another founder";
+            settings.report(&Event::Notice(text.into()));
+        }
+        let init = network.filter(|_| waits_for_init).map(|network| InitPort {
+            network,
+            access: &peers.protection.clients,
+            cluster: &settings.cluster,
+            wording: &settings.wording,
+            lifecycle: &peers.lifecycle,
+            turn: Default::default(),
+            runtime,
+        });
+
         let start = async {
-            let voters = peers.driver.run(None).await;
+            let voters = arrive(&mut peers.driver, init).await;
             let voters = voters.map_err(|why| start_error(why, settings, &peers.reachability))?;
             let log = match linked.log {
                 Some(log) => log,
@@ -85,7 +110,10 @@ impl<L: Log> Joined<L> {
             }
         }
 
-        let (port, client_address) = listen_for_clients(runtime, settings).await?.unzip();
+        if port.is_none() {
+            port = listen_for_clients(runtime, settings).await?;
+        }
+        let (port, client_address) = port.unzip();
         let clients = port.or_else(|| Some(Box::new(settings.client_network.clone()?)));
         announce_clients(
             &mut lock(&peers.lifecycle).contacts,
@@ -101,6 +129,14 @@ impl<L: Log> Joined<L> {
             client_address,
         })
     }
+}
+
+/// Runs the membership until the log must start, and meanwhile serves the port.
+async fn arrive(driver: &mut Driver, port: Option<InitPort<'_>>) -> Result<Vec<NodeId>, Stop> {
+    let (waiting, arrived) = oneshot::channel();
+    let run = driver.run(None).inspect(|it| _ = waiting.send(it.is_ok()));
+    let serve = port.map(|port| port.serve(arrived.shared()).boxed());
+    join(run, OptionFuture::from(serve)).await.0
 }
 
 /// Gives the log of an empty node the voters that it has learned from its peers.

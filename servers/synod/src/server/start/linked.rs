@@ -5,22 +5,23 @@ use std::sync::{Arc, Mutex};
 use synod_core::replicated_log::{LogConfig, Restored};
 use synod_core::{Clock as _, Decode, Encode, Machine, ReplicatedLog};
 use synod_node::stream::{
-    Connections, PROTOCOL, StreamConfig, StreamConfigBuilder, StreamTransport,
+    Connections, Network, PROTOCOL, StreamConfig, StreamConfigBuilder, StreamTransport,
 };
 
 use super::opened::{Opened, Parts};
+use super::own_ip::Locating;
 use super::ports::{Protection, listen, listen_for_clients};
 use crate::endpoint::Reachability;
 use crate::error::StartError;
 use crate::membership::{Input, Lifecycle};
 use crate::runtime::Runtime;
-use crate::server::builder::Settings;
 use crate::server::directory::Markers;
 use crate::server::event::Event;
 use crate::server::lifecycle_driver::{self, Driver};
 use crate::server::peer_links::{CloseOnDrop, Links};
 use crate::server::peer_request::Responder;
 use crate::server::protocol::Builders;
+use crate::server::settings::Settings;
 use crate::server::shutdown_guard::InUse;
 
 /// The first version of the transport whose nodes obey the version of the cluster.
@@ -105,9 +106,17 @@ impl<P: LogConfig<Log: Log>> Linked<P> {
 
         let config = transport_config(opened.transport, &parts, &lifecycle, &reachability)?;
         let address = settings.listen.as_ref().unwrap_or(&own_address);
-        let network = match &settings.peer_network {
+        let network: Box<dyn Network> = match &settings.peer_network {
             Some(network) => Box::new(Arc::clone(network)),
-            None => listen(runtime, settings, address).await?.0,
+            None => {
+                let (tcp, bound) = listen(runtime, settings, address).await?;
+                Box::new(Locating {
+                    tcp,
+                    bound: bound.ip(),
+                    lifecycle: Arc::clone(&lifecycle),
+                    runtime: runtime.clone(),
+                })
+            }
         };
         let (clock, security) = (Arc::new(runtime.clone()), Arc::clone(&protection.peers));
         let (transport, connections) = StreamTransport::new(config, clock, network, security);

@@ -21,10 +21,11 @@ use crate::files::DataDirectory;
 use crate::membership::{Lifecycle, Peers, Setup, Volume};
 use crate::recovery_order::{Order, Step};
 use crate::runtime::{Runtime, fresh_seed};
-use crate::server::builder::{Settings, WrapStorage, adjusted};
+use crate::server::builder::{WrapStorage, adjusted};
 use crate::server::directory::{self, Markers};
 use crate::server::event::Event;
 use crate::server::protocol::{Builders, examine};
+use crate::server::settings::Settings;
 use crate::server::{ignored_settings, majority_recovery, own_storage, settings_check};
 use crate::status::names;
 

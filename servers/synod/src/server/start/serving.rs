@@ -18,12 +18,12 @@ use crate::client::{RawClient, Route};
 use crate::endpoint::{self, Doors, Endpoint, Gate, Operations, Question, Reachability, Readiness};
 use crate::engine::markers;
 use crate::runtime::lock;
-use crate::server::builder::Settings;
 use crate::server::event::{self, Event, Observer};
 use crate::server::lifecycle_driver::{self, Driver};
 use crate::server::peer_links::Links;
 use crate::server::replica_requests::Members;
 use crate::server::running::Running;
+use crate::server::settings::Settings;
 use crate::server::shutdown_guard::{InUse, Released};
 use crate::server::{application_tasks, command_compatibility, replica_comparison, service_tasks};
 

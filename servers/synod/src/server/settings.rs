@@ -1,0 +1,125 @@
+//! The settings of a server that are plain values, and their defaults.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use synod_core::NodeId;
+use synod_node::stream::{Network, Security};
+use synod_node::wal::WalConfig;
+
+use super::event::{Event, Observer};
+use super::protocol::Protocol;
+use super::reporter::{Receivers, Reporter};
+use crate::builtin::BuiltIn;
+use crate::cause::Wording;
+use crate::cluster::Cluster;
+use crate::engine::Options;
+use crate::files::DataDirectory;
+
+/// The default time between two comparisons of the replicas.
+pub(super) const VERIFY_EVERY: Duration = Duration::from_secs(60);
+
+/// The settings that are plain values.
+pub(super) struct Settings {
+    pub(super) cluster: Cluster,
+    /// A named node learns its id from its directory.
+    pub(super) id: NodeId,
+    pub(super) name: Option<String>,
+    pub(super) peers: String,
+    pub(super) data: DataDirectory,
+    pub(super) found: bool,
+    pub(super) join: bool,
+    pub(super) waits_for_init: bool,
+    pub(super) is_witness: bool,
+    pub(super) protocol: Protocol,
+    /// The methods among `raft`, `paxos` and `zab` that the application has called.
+    pub(super) tuned: Vec<&'static str>,
+    pub(super) listen: Option<String>,
+    pub(super) clients: Option<String>,
+    pub(super) peer_network: Option<Arc<dyn Network>>,
+    pub(super) client_network: Option<Arc<dyn Network>>,
+    pub(super) founder_timeout: Duration,
+    pub(super) is_founder_optional: bool,
+    /// The names of the first voters, unless these are all peers.
+    pub(super) founders: Option<String>,
+    pub(super) replaces_lost: bool,
+    pub(super) client_memory: usize,
+    /// Whether watches count towards `client_memory`.
+    pub(super) counts_watches: bool,
+    pub(super) engine: Options,
+    pub(super) services: BTreeSet<BuiltIn>,
+    pub(super) receivers: Receivers,
+    pub(super) wording: Wording,
+    /// Whether the database had content before the first entry.
+    pub(super) imports: bool,
+    pub(super) node: synod_node::ConfigBuilder,
+    pub(super) wal: WalConfig,
+    /// The layers for peers and for clients.
+    pub(super) security: Option<[Arc<dyn Security>; 2]>,
+    pub(super) rights: Option<String>,
+    #[cfg(feature = "tls")]
+    pub(super) tls: Option<crate::tls::TlsFiles>,
+}
+
+impl Settings {
+    /// Returns the defaults.
+    pub(super) fn new(cluster: Cluster, id: NodeId, name: Option<String>) -> Self {
+        Self {
+            node: synod_node::Config::builder().name(cluster.name.as_deref().unwrap_or("synod")),
+            cluster,
+            id,
+            wording: Wording::new(name.clone()),
+            name,
+            peers: String::new(),
+            data: DataDirectory::default(),
+            found: false,
+            join: false,
+            waits_for_init: false,
+            is_witness: false,
+            protocol: Protocol::default(),
+            tuned: Vec::new(),
+            listen: None,
+            clients: None,
+            peer_network: None,
+            client_network: None,
+            founder_timeout: Duration::from_secs(60),
+            is_founder_optional: false,
+            founders: None,
+            replaces_lost: false,
+            client_memory: 256 << 20,
+            counts_watches: false,
+            engine: Options {
+                verify_every: Some(VERIFY_EVERY),
+                ..Options::default()
+            },
+            services: BTreeSet::new(),
+            receivers: Receivers::default(),
+            imports: false,
+            wal: WalConfig::default(),
+            security: None,
+            rights: None,
+            #[cfg(feature = "tls")]
+            tls: None,
+        }
+    }
+
+    pub(super) fn reporter(&self) -> Reporter {
+        Reporter {
+            cluster: self.cluster.clone(),
+            id: self.id,
+            wording: self.wording.clone(),
+            receivers: self.receivers.clone(),
+            imports: self.imports,
+        }
+    }
+
+    pub(super) fn observer(&self) -> Observer {
+        let reporter = self.reporter();
+        Arc::new(move |event| reporter.event(event))
+    }
+
+    pub(super) fn report(&self, event: &Event) {
+        self.reporter().event(event);
+    }
+}
