@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io::Read;
+use std::num::NonZeroUsize;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
@@ -16,9 +17,8 @@ use synod::{Admin, Api, Client, ClientBuilder, Context, Server};
 use synod_testkit::net::free_address;
 use tokio::time::{interval, sleep};
 
-const USAGE: &str = "usage: large syncer|default STATE_MB OVERWRITES_MB";
+const USAGE: &str = "usage: large syncer|default STATE_MB OVERWRITES_MB [FOUNDERS]";
 const CLUSTER: &str = "large";
-const FOUNDERS: usize = 3;
 const VALUE_BYTES: u64 = 16_000;
 const PATIENCE: Duration = Duration::from_secs(1800);
 const ROWS: Table<u64, Bytes> = Table::new("rows");
@@ -28,8 +28,14 @@ async fn main() -> Result<()> {
     let arguments: Vec<_> = env::args().skip(1).collect();
     let rows = |mb: &str| mb.parse::<u64>().map(|mb| mb * 1_000_000 / VALUE_BYTES);
     match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
-        [mode @ ("syncer" | "default"), state, overwrites] => {
-            count(mode, rows(state)?, rows(overwrites)?).await
+        [
+            mode @ ("syncer" | "default"),
+            state,
+            overwrites,
+            ref rest @ ..,
+        ] if rest.len() <= 1 => {
+            let founders = rest.first().unwrap_or(&"3").parse::<NonZeroUsize>()?.get();
+            count(mode, founders, rows(state)?, rows(overwrites)?).await
         }
         ["serve", mode, name, peers, clients] => serve(mode, name, peers, clients).await,
         _ => Err(USAGE.into()),
@@ -37,13 +43,13 @@ async fn main() -> Result<()> {
 }
 
 /// Fills a cluster, overwrites random rows, and adds a node under writes.
-async fn count(mode: &str, rows: u64, overwrites: u64) -> Result<()> {
+async fn count(mode: &str, founders: usize, rows: u64, overwrites: u64) -> Result<()> {
     let root = tempfile::tempdir()?;
-    let peers: Vec<_> = (0..=FOUNDERS)
+    let peers: Vec<_> = (0..=founders)
         .map(|number| format!("n{number}={}", free_address()))
         .collect();
-    let mut nodes = (0..FOUNDERS)
-        .map(|number| Node::start(root.path(), mode, number, &peers[..FOUNDERS]))
+    let mut nodes = (0..founders)
+        .map(|number| Node::start(root.path(), mode, number, &peers[..founders]))
         .collect::<Result<Vec<_>>>()?;
     let builder = || ClientBuilder::new(CLUSTER, nodes[0].clients.as_str());
     let client = builder().build()?.with_timeout(PATIENCE);
@@ -55,9 +61,9 @@ async fn count(mode: &str, rows: u64, overwrites: u64) -> Result<()> {
     let overwrite = write(&client, random_keys(overwrites));
     phase("overwrite", &admin, &nodes, overwrite).await?;
 
-    nodes.push(Node::start(root.path(), mode, FOUNDERS, &peers)?);
+    nodes.push(Node::start(root.path(), mode, founders, &peers)?);
     let join = async {
-        let id = admin.add_named(&nodes[FOUNDERS].name).await?;
+        let id = admin.add_named(&nodes[founders].name).await?;
         while admin.ready(id).await.is_err() {
             sleep(Duration::from_millis(100)).await;
         }
