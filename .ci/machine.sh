@@ -80,7 +80,8 @@ disk::a_full_disk_refuses_new_data_and_keeps_sessions'
 a_failed_sync_ends_a_node_and_loses_nothing
 a_failed_sync_is_never_acknowledged
 an_acknowledgement_after_a_failed_sync_is_caught'
-    may_filter || say 'dropped_packets_cost_nothing_but_time'
+    may_filter || say 'dropped_packets_cost_nothing_but_time
+a_statefulset_loses_nothing_on_.*'
     has_browser || say 'the_page_shows_any_name_and_a_failover
 the_viewer_steps_through_traces
 the_report_opens_in_a_browser

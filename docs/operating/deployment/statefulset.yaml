@@ -15,8 +15,11 @@ spec:
   ports:
     - name: peers
       port: 7000
+      # Otherwise a service mesh waits for a first byte, which delays a fail-over.
+      appProtocol: tcp
     - name: clients
       port: 7001
+      appProtocol: tcp
 ---
 # The one address for clients: kv:7001.
 apiVersion: v1
@@ -29,6 +32,7 @@ spec:
   ports:
     - name: clients
       port: 7001
+      appProtocol: tcp
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -51,8 +55,6 @@ spec:
   podManagementPolicy: Parallel
   updateStrategy:
     type: RollingUpdate
-  # The other nodes learn of a returned voter before the next pod stops.
-  minReadySeconds: 5
   selector:
     matchLabels:
       app: kv
@@ -93,8 +95,8 @@ spec:
             - --client-addr=0.0.0.0:7001
             - --data=/var/lib/synod-kv/data
             - --replace-lost
-            # Add this once the cluster is founded, so that empty volumes never found another one.
-            # - --join
+            # Empty volumes create a cluster only at `synod-ctl init`. Run that by hand, never in a Job.
+            - --wait-for-init
           env:
             - name: POD
               valueFrom:
@@ -109,8 +111,8 @@ spec:
               containerPort: 7000
             - name: clients
               containerPort: 7001
-          # There is no liveness or startup probe. An empty node may wait for any time with its
-          # port for clients closed, no node is ready without a leader, and a failed node ends.
+          # There is no liveness or startup probe. An empty node may wait for any time,
+          # no node is ready without a leader, and a failed node ends.
           readinessProbe:
             exec:
               command:

@@ -3,10 +3,12 @@
 use std::num::NonZeroU64;
 use std::path::Path;
 
+use libtest_mimic::Completion;
+
 use crate::measure::{self, Interruption};
 use crate::operator::{self, MACHINES};
-use crate::trial::Settings;
-use crate::{pods, upgrade};
+use crate::trial::{Place, Settings};
+use crate::{machine, pods, upgrade};
 
 const USAGE: &str = "\
 cargo test -p synod-kv --test processes -- COMMAND
@@ -65,10 +67,15 @@ fn empty_volumes(count: &str, settings: Settings) -> Result<(), String> {
             protocol,
             ..settings
         };
-        let done = operator::run("empty_volumes", async |dir| {
-            pods::empty_volumes(settings, dir).await
-        });
-        done.map_err(|why| format!("{protocol}, seed {seed}: {why}"))
+        let why = match machine::run_inside(pods::EMPTY_VOLUMES, Place::Namespaces, settings) {
+            Ok(Completion::Completed) => return Ok(()),
+            Ok(Completion::Ignored { reason }) => reason,
+            Err(failed) => failed.message().map(String::from),
+        };
+        Err(format!(
+            "{protocol}, seed {seed}: {}",
+            why.unwrap_or_default()
+        ))
     })
 }
 

@@ -57,18 +57,20 @@ pub(crate) fn may_trace() -> Result<(), String> {
 }
 
 /// Runs a trial in namespaces of its own, as root of the system or of a namespace of users.
-pub(crate) fn run_inside(spec: &Spec, settings: Settings) -> Result<Completion, Failed> {
+pub(crate) fn run_inside(
+    name: &str,
+    place: Place,
+    settings: Settings,
+) -> Result<Completion, Failed> {
     let mut why = String::new();
-    let own: &[&str] = match spec.place {
+    let own: &[&str] = match place {
         Place::Namespaces => &["--mount", "--net"],
         Place::Disks | Place::Loopback | Place::Proxies => &["--mount"],
     };
     for users in [&[][..], &["--user", "--map-root-user"]] {
         let mut command = Command::new("unshare");
         command.args(own).args(users).arg("--");
-        command
-            .arg(std::env::current_exe()?)
-            .args([INSIDE, spec.name]);
+        command.arg(std::env::current_exe()?).args([INSIDE, name]);
         command.env("SYNOD_SEED", settings.seed.to_string());
         command.env("SYNOD_SECONDS", settings.seconds.to_string());
         command.env("SYNOD_PROTOCOL", settings.protocol);
@@ -102,21 +104,28 @@ pub(crate) fn run_inside(spec: &Spec, settings: Settings) -> Result<Completion, 
     Ok(Completion::ignored_with(why))
 }
 
-/// Runs the trial inside of the namespaces that [`run_inside`] has made.
-pub(crate) fn inside(spec: &Spec, settings: Settings) -> Result<(), String> {
+/// Runs `set_up` inside of the namespaces that [`run_inside`] has made. If it fails, the trial is ignored.
+pub(crate) fn enter(set_up: impl FnOnce() -> Result<(), String>) -> Result<(), String> {
     std::thread::spawn(|| {
         let _either_way = std::io::stdin().read_to_end(&mut Vec::new());
         INTERRUPTED.store(true, std::sync::atomic::Ordering::Relaxed);
     });
-    match spec.place {
-        Place::Namespaces => crate::network::set_up(spec.nodes)?,
+    set_up()?;
+    print_line(READY);
+    Ok(())
+}
+
+/// Runs a trial of the usual form inside of these namespaces.
+pub(crate) fn inside(spec: &Spec, settings: Settings) -> Result<(), String> {
+    enter(|| match spec.place {
+        Place::Namespaces => crate::network::set_up(spec.nodes),
         Place::Disks | Place::Loopback | Place::Proxies => {
             let place = tempfile::tempdir().map_err(|error| error.to_string())?;
             mount(place.path(), 1)?;
             unmount(place.path());
+            Ok(())
         }
-    }
-    print_line(READY);
+    })?;
     let judged = trial::run(spec, settings, &[])?;
     print_line(&judged.summary);
     Ok(())

@@ -269,7 +269,7 @@ fn one(spec: &Spec, settings: Settings) -> Result<Completion, Failed> {
             machine::print_line(&trial::run(spec, settings, &[])?.summary);
             Ok(Completion::Completed)
         }
-        Place::Namespaces | Place::Disks => machine::run_inside(spec, settings),
+        Place::Namespaces | Place::Disks => machine::run_inside(spec.name, spec.place, settings),
     }
 }
 
@@ -279,10 +279,14 @@ fn main() -> ExitCode {
     if let [first, name] = &words[..]
         && first == machine::INSIDE
     {
-        let spec = TRIALS.iter().find(|spec| spec.name == name);
-        let done = spec.ok_or_else(|| "no such trial".into());
-        let done = done.and_then(|spec| machine::inside(spec, settings));
-        return exit_code(done);
+        return exit_code(match TRIALS.iter().find(|spec| spec.name == name) {
+            Some(spec) => machine::inside(spec, settings),
+            None if name == pods::NAME => pods::inside(name, settings, pods::play),
+            None if name == pods::EMPTY_VOLUMES => {
+                pods::inside(name, settings, pods::empty_volumes)
+            }
+            None => Err("no such trial".into()),
+        });
     }
     std::thread::spawn(until_interrupted);
     let words: Vec<&str> = words.iter().map(String::as_str).collect();

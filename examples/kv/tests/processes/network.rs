@@ -15,7 +15,7 @@ fn namespace(node: NodeId) -> String {
 }
 
 /// Runs a command that must succeed, and returns its output.
-fn run(words: &str) -> Result<String, String> {
+pub(crate) fn run(words: &str) -> Result<String, String> {
     let parts: Vec<&str> = words.split_whitespace().collect();
     let output = Command::new(parts[0]).args(&parts[1..]).output();
     let output = output.map_err(|error| format!("{}: {error}", parts[0]))?;
@@ -68,6 +68,18 @@ pub(crate) fn lay_out(layout: &mut Layout) {
         .iter()
         .map(|node| (*node, format!("{}:8000", address(*node))));
     layout.clients = std::sync::Arc::new(clients.collect());
+}
+
+/// Takes the address from a node. Packets to that address then vanish.
+pub(crate) fn detach(node: NodeId) -> Result<(), String> {
+    run(&format!("ip -n {} addr flush dev eth0", namespace(node))).map(drop)
+}
+
+/// Gives a detached node the address that ends with `number`, and returns it.
+pub(crate) fn attach(node: NodeId, number: u8) -> Result<String, String> {
+    let (name, address) = (namespace(node), address(NodeId(number.into())));
+    run(&format!("ip -n {name} addr add {address}/24 dev eth0"))?;
+    Ok(address)
 }
 
 fn nft(node: NodeId, what: &str) -> Result<String, String> {

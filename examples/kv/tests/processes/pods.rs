@@ -1,8 +1,10 @@
 //! Trials that play the StatefulSet of `docs/operating/deployment.md`: each pod has one command line, and the
-//! clients have only the address of the Service.
+//! clients have only the address of the Service. Each pod has a network namespace, so it uses the host names
+//! and ports of the manifest.
 
 mod controller;
 mod manifest;
+mod resolver;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -18,22 +20,41 @@ use synod_sim::linear::{KvAction, KvOp, Verdict};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use crate::trial::{self, PATIENCE, PEACE, Settings, WRITES};
-use crate::{load, machine, operator};
-use controller::StatefulSet;
+use crate::trial::{self, PATIENCE, PEACE, Place, Settings, WRITES};
+use crate::{load, machine, network, operator};
+use controller::{PODS, StatefulSet};
 use manifest::name;
 
-const NAME: &str = "a_statefulset_loses_nothing";
+pub(crate) const NAME: &str = "a_statefulset_loses_nothing";
+pub(crate) const EMPTY_VOLUMES: &str = "empty_volumes";
+
+/// The pod in which the operator works, and which a rollout restarts last.
+const KV_0: NodeId = NodeId(1);
 
 /// The id of the client that has a session from before a recovery.
 const VETERAN: u64 = 900;
 
 pub(crate) fn trials(settings: Settings) -> impl Iterator<Item = Trial> {
-    operator::trials(NAME, settings, play).into_iter()
+    operator::MACHINES.into_iter().map(move |protocol| {
+        let name = format!("{NAME}_on_{}", protocol.replace('-', "_"));
+        Trial::ignorable_test(name, move || {
+            machine::run_inside(NAME, Place::Namespaces, settings.on(protocol))
+        })
+    })
+}
+
+/// Runs `steps` inside of the namespaces that [`machine::run_inside`] has made.
+pub(crate) fn inside(
+    name: &str,
+    settings: Settings,
+    steps: impl operator::Steps,
+) -> Result<(), String> {
+    machine::enter(|| network::set_up(PODS).and_then(|()| resolver::set_up()))?;
+    operator::run(name, async |dir| steps(settings, dir).await)
 }
 
 /// Goes through the procedures of the manual.
-async fn play(settings: Settings, dir: &Path) -> Result<(), String> {
+pub(crate) async fn play(settings: Settings, dir: &Path) -> Result<(), String> {
     let mut play = Play::new(settings, dir).await;
     let played = play.procedures().await;
     let steps = format!(
@@ -52,6 +73,7 @@ async fn play(settings: Settings, dir: &Path) -> Result<(), String> {
 /// cluster must then have every acknowledged write, or not serve.
 pub(crate) async fn empty_volumes(settings: Settings, dir: &Path) -> Result<(), String> {
     let mut play = Play::new(settings, dir).await;
+    play.set.manifest = play.set.manifest.without_init();
     let mut emptied = Vec::new();
     for _ in 0..=play.rng.below(6) {
         let pause = play.some_time(4000);
@@ -125,7 +147,13 @@ impl Play {
     }
 
     async fn procedures(&mut self) -> Result<(), String> {
+        self.waits_for_init().await?;
+        self.set.ctl(Some(KV_0), "init").await?;
         self.complete("first start").await?;
+        match self.set.ctl(Some(KV_0), "init").await {
+            Err(said) if said.contains("the cluster exists already") => {}
+            other => return Err(format!("a second `init` must fail: {other:?}")),
+        }
 
         let leader = self.leader().await?;
         self.empty(&[leader]);
@@ -143,12 +171,58 @@ impl Play {
         self.set.scale(3);
         self.complete("five to three").await?;
 
-        self.set.restart();
-        self.complete("rolling restart").await?;
+        self.roll_with_old_answers().await?;
         assert_eq!(self.set.restarted, [], "no process ends by itself");
 
         self.recover().await?;
-        self.judge().await
+        self.judge().await?;
+
+        self.empty(&self.set.wanted());
+        self.waits_for_init().await?;
+        self.steps += "\n  all volumes emptied: the pods wait, and serve nothing";
+        Ok(())
+    }
+
+    /// Starts the empty pods, and checks that they ask for `init` and serve nothing.
+    async fn waits_for_init(&mut self) -> Result<(), String> {
+        let count = |set: &StatefulSet, pod| {
+            let said = set.cluster.layout.said(pod);
+            said.matches("waits for `synod-ctl init`").count()
+        };
+        let pods = self.set.wanted().into_iter();
+        let before = Vec::from_iter(pods.map(|pod| (pod, count(&self.set, pod))));
+        let all_ask = |set: &_| before.iter().all(|(pod, old)| count(set, *pod) > *old);
+        self.set.until("all pods ask for `init`", all_ask).await?;
+
+        let mut client = KvClient::new(Arc::new(self.set.addresses()))?;
+        let written = client.put("key".into(), "value".into(), PATIENCE).await;
+        if written.is_ok() || !self.set.ready().is_empty() {
+            return Err("empty pods serve without `init`".into());
+        }
+        Ok(())
+    }
+
+    /// Restarts the leader last, while the resolver has only the old addresses of the other pods.
+    async fn roll_with_old_answers(&mut self) -> Result<(), String> {
+        // A transfer may fail on a busy machine.
+        let since = Instant::now();
+        while let Err(why) = self.set.ctl(None, "transfer kv-0").await {
+            if since.elapsed() > PEACE {
+                return Err(why);
+            }
+        }
+        self.set.resolver.freeze();
+        self.set.delay(KV_0, 10 * PEACE);
+        self.set.restart();
+        self.set
+            .until("the rollout stops kv-0", |set| set.cluster.is_down(KV_0))
+            .await?;
+        self.accepts_writes("rolling restart with old answers, until kv-0 is down")
+            .await?;
+
+        self.set.resolver.expire();
+        self.set.delay(KV_0, Duration::ZERO);
+        self.complete("the rest of that restart").await
     }
 
     /// Empties two of three volumes, and recovers from the third one.
@@ -198,6 +272,12 @@ impl Play {
         let failed = |why| format!("{step}: {why}");
         self.set.rolled_out().await.map_err(failed)?;
         self.has_voters().await.map_err(failed)?;
+        self.accepts_writes(step).await
+    }
+
+    /// Waits for more writes than can be under way, and records the step.
+    async fn accepts_writes(&mut self, step: &str) -> Result<(), String> {
+        let failed = |why| format!("{step}: {why}");
         let shared = Arc::clone(&self.set.shared);
         let goal = shared.recorder.tally().acknowledged + WRITES / 2;
         let has_written = |_: &_| shared.recorder.tally().acknowledged >= goal;

@@ -1,6 +1,7 @@
 //! The part of Kubernetes: it starts, probes, restarts and updates the pods, and runs the Service.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex};
@@ -15,17 +16,19 @@ use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::manifest::{Manifest, name};
+use super::resolver::Resolver;
 use crate::cluster::{Cluster, Layout, PROGRAM};
+use crate::network;
 use crate::trial::{PATIENCE, PEACE, Settings, TICK};
 
 /// The factor by which the periods of the manifest are shortened. Time-outs keep their length.
 const SPEED: u32 = 10;
 
 /// The most replicas.
-const PODS: u64 = 5;
+pub(super) const PODS: u64 = 5;
 
-/// The ready pods, each with the time since which it is ready.
-type Endpoints = Arc<Mutex<BTreeMap<NodeId, Instant>>>;
+/// The ready pods, with their addresses for clients.
+type Endpoints = Arc<Mutex<Addresses>>;
 
 /// A StatefulSet with its processes.
 pub(super) struct StatefulSet {
@@ -34,7 +37,10 @@ pub(super) struct StatefulSet {
     pub(super) shared: Arc<Shared>,
     /// The pods whose process has ended by itself.
     pub(super) restarted: Vec<NodeId>,
-    manifest: Manifest,
+    pub(super) resolver: Resolver,
+    pub(super) manifest: Manifest,
+    /// The last bytes of the IP addresses that no pod has had.
+    unused: Range<u8>,
     /// Counts the changes of the template.
     revision: u64,
     pods: BTreeMap<NodeId, Pod>,
@@ -47,26 +53,32 @@ pub(super) struct StatefulSet {
 struct Pod {
     revision: u64,
     arguments: Vec<String>,
+    /// The address for clients.
+    address: String,
     prober: JoinSet<()>,
 }
 
 impl StatefulSet {
     /// Applies the manifest of the manual. The pods start during the next wait.
     pub(super) async fn new(settings: Settings, dir: &Path) -> Self {
-        let layout = Layout::loopback(dir, PODS, settings.protocol);
+        let mut layout = Layout::loopback(dir, PODS, settings.protocol);
+        network::lay_out(&mut layout);
+        layout
+            .nodes()
+            .into_iter()
+            .try_for_each(network::detach)
+            .unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let service = Arc::new([(ANY_NODE, listener.local_addr().unwrap().to_string())].into());
         let endpoints = Endpoints::default();
-        let balancer = balance(
-            listener,
-            Arc::clone(&endpoints),
-            Arc::clone(&layout.clients),
-        );
+        let balancer = balance(listener, Arc::clone(&endpoints));
         Self {
             cluster: Cluster::new(layout, None),
             shared: Arc::new(Shared::new(service, settings.seed, PATIENCE)),
             restarted: Vec::new(),
             manifest: Manifest::of_manual(),
+            resolver: Resolver::default(),
+            unused: 1..254,
             revision: 0,
             pods: BTreeMap::new(),
             scheduled: BTreeMap::new(),
@@ -82,7 +94,7 @@ impl StatefulSet {
 
     /// Returns the addresses for clients of these pods.
     pub(super) fn addresses(&self) -> Addresses {
-        let address = |pod| (pod, self.cluster.layout.clients[&pod].clone());
+        let address = |pod| (pod, self.pods[&pod].address.clone());
         self.wanted().into_iter().map(address).collect()
     }
 
@@ -111,6 +123,7 @@ impl StatefulSet {
         for pod in pods {
             self.forget(*pod);
             self.cluster.kill(*pod);
+            network::detach(*pod).unwrap();
         }
         let volumes = pods.iter().map(|pod| self.cluster.layout.data(*pod));
         for volume in volumes.filter(|volume| volume.exists()) {
@@ -125,16 +138,18 @@ impl StatefulSet {
                 && set
                     .wanted()
                     .iter()
-                    .all(|pod| set.is_updated(*pod) && set.is_available(*pod))
+                    .all(|pod| set.is_updated(*pod) && set.is_ready(*pod))
         })
         .await
     }
 
-    /// Runs `synod-ctl` with the address of a pod, or else of the Service. Returns its output.
+    /// Runs `synod-ctl` in a pod, or else with the address of the Service. Returns its output.
     pub(super) async fn ctl(&mut self, pod: Option<NodeId>, words: &str) -> Result<String, String> {
         let service = &self.shared.cluster[&ANY_NODE];
-        let address = pod.map_or(service, |pod| &self.cluster.layout.clients[&pod]);
-        let mut command = Command::new(PROGRAM);
+        let (mut command, address) = match pod {
+            Some(pod) => (self.exec(pod), "127.0.0.1:7001"),
+            None => (Command::new(PROGRAM), service.as_str()),
+        };
         command.args(words.split(' ')).args(["--cluster", address]);
         let running = spawn_blocking(move || Outcome::of(&mut command));
         self.until(words, |_| running.is_finished()).await?;
@@ -173,23 +188,20 @@ impl StatefulSet {
             }
             self.restarted.push(pod);
             let ended = self.forget(pod).unwrap();
-            self.start(pod, ended.revision, ended.arguments);
+            self.start(pod, ended);
         }
         let wanted = self.wanted();
         self.scheduled.retain(|_, at| *at > Instant::now());
         for pod in self.cluster.layout.nodes() {
             match (wanted.contains(&pod), self.pods.contains_key(&pod)) {
-                (true, false) if !self.scheduled.contains_key(&pod) => {
-                    let arguments = self.manifest.arguments(&self.cluster.layout, pod);
-                    self.start(pod, self.revision, arguments);
-                }
+                (true, false) if !self.scheduled.contains_key(&pod) => self.create(pod)?,
                 (false, true) => self.delete(pod).await?,
                 _ => {}
             }
         }
         // A rolling update goes from the highest ordinal down, and waits for each updated pod.
         let mut pods = wanted.into_iter().rev();
-        let next = pods.find(|pod| !(self.is_updated(*pod) && self.is_available(*pod)));
+        let next = pods.find(|pod| !(self.is_updated(*pod) && self.is_ready(*pod)));
         match next {
             Some(pod) if self.pods.contains_key(&pod) && !self.is_updated(pod) => {
                 self.delete(pod).await
@@ -198,26 +210,45 @@ impl StatefulSet {
         }
     }
 
-    fn start(&mut self, pod: NodeId, revision: u64, arguments: Vec<String>) {
-        self.cluster.start_with(pod, &[], &arguments);
-        let words = self.manifest.probe(&self.cluster.layout, pod);
-        let endpoints = Arc::clone(&self.endpoints);
-        let prober = JoinSet::from_iter([probe(pod, words, self.manifest.clone(), endpoints)]);
-        self.pods.insert(
-            pod,
-            Pod {
-                revision,
-                arguments,
-                prober,
-            },
-        );
+    /// Makes a pod with a new IP address.
+    fn create(&mut self, pod: NodeId) -> Result<(), String> {
+        let ip = network::attach(pod, self.unused.next().unwrap())?;
+        let created = Pod {
+            revision: self.revision,
+            arguments: self.manifest.arguments(&self.cluster.layout, pod),
+            address: format!("{ip}:7001"),
+            prober: JoinSet::new(),
+        };
+        self.resolver.record(self.manifest.host(pod), ip);
+        self.start(pod, created);
+        Ok(())
+    }
+
+    /// Starts the process of a pod, and its probe.
+    fn start(&mut self, id: NodeId, mut pod: Pod) {
+        self.cluster.start_with(id, &[], &pod.arguments);
+        let mut command = self.exec(id);
+        command.args(self.manifest.probe(&self.cluster.layout, id));
+        let (manifest, endpoints) = (self.manifest.clone(), Arc::clone(&self.endpoints));
+        pod.prober
+            .spawn(probe(id, pod.address.clone(), command, manifest, endpoints));
+        self.pods.insert(id, pod);
+    }
+
+    /// Returns the command that runs the program in a pod, as `kubectl exec` does.
+    fn exec(&self, pod: NodeId) -> Command {
+        let prefix = &self.cluster.layout.prefix[&pod];
+        let mut command = Command::new(&prefix[0]);
+        command.args(&prefix[1..]).arg(PROGRAM);
+        command
     }
 
     async fn delete(&mut self, pod: NodeId) -> Result<(), String> {
         self.forget(pod);
         let grace = self.manifest.seconds("terminationGracePeriodSeconds");
         let ended = timeout(grace, self.cluster.terminate(pod)).await;
-        ended.map_err(|_| format!("{} has not ended within {grace:?}", name(pod)))?
+        ended.map_err(|_| format!("{} has not ended within {grace:?}", name(pod)))??;
+        network::detach(pod)
     }
 
     fn forget(&mut self, pod: NodeId) -> Option<Pod> {
@@ -233,23 +264,25 @@ impl StatefulSet {
             .is_some_and(|pod| pod.revision == self.revision)
     }
 
-    fn is_available(&self, pod: NodeId) -> bool {
-        let least = self.manifest.seconds("minReadySeconds") / SPEED;
-        let endpoints = self.endpoints.lock().unwrap();
-        endpoints
-            .get(&pod)
-            .is_some_and(|since| since.elapsed() >= least)
+    fn is_ready(&self, pod: NodeId) -> bool {
+        self.endpoints.lock().unwrap().contains_key(&pod)
     }
 }
 
 /// Runs the readiness probe of a pod, and keeps the pod's endpoint up to date.
-async fn probe(pod: NodeId, words: Vec<String>, manifest: Manifest, endpoints: Endpoints) {
+async fn probe(
+    pod: NodeId,
+    address: String,
+    exec: Command,
+    manifest: Manifest,
+    endpoints: Endpoints,
+) {
     let mut failures = 0;
     loop {
         sleep(manifest.seconds("periodSeconds") / SPEED).await;
-        let mut command = Command::new(PROGRAM);
+        let mut command = Command::new(exec.get_program());
         command
-            .args(&words)
+            .args(exec.get_args())
             .stdout(Stdio::null())
             .stderr(Stdio::null());
         let running = spawn_blocking(move || command.status().unwrap());
@@ -257,7 +290,7 @@ async fn probe(pod: NodeId, words: Vec<String>, manifest: Manifest, endpoints: E
         let mut endpoints = endpoints.lock().unwrap();
         if ended.is_ok_and(|status| status.unwrap().success()) {
             failures = 0;
-            endpoints.entry(pod).or_insert_with(Instant::now);
+            endpoints.insert(pod, address.clone());
         } else {
             failures += 1;
         }
@@ -268,14 +301,13 @@ async fn probe(pod: NodeId, words: Vec<String>, manifest: Manifest, endpoints: E
 }
 
 /// Passes each connection to the next ready pod, or closes it if there is none.
-async fn balance(listener: TcpListener, endpoints: Endpoints, addresses: Arc<Addresses>) {
+async fn balance(listener: TcpListener, endpoints: Endpoints) {
     for count in 0.. {
         let (mut client, _) = listener.accept().await.unwrap();
-        let ready = Vec::from_iter(endpoints.lock().unwrap().keys().copied());
-        let Some(pod) = ready.get(count % ready.len().max(1)) else {
+        let ready = Vec::from_iter(endpoints.lock().unwrap().values().cloned());
+        let Some(address) = ready.get(count % ready.len().max(1)).cloned() else {
             continue;
         };
-        let address = addresses[pod].clone();
         tokio::spawn(async move {
             let mut server = TcpStream::connect(address).await?;
             client.set_nodelay(true)?;

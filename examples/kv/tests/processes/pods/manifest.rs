@@ -8,6 +8,8 @@ use crate::cluster::Layout;
 
 const TEXT: &str = include_str!("../../../../../docs/operating/deployment/statefulset.yaml");
 
+const NAMESPACE: &str = "default";
+
 /// The text of a manifest.
 #[derive(Clone)]
 pub(super) struct Manifest(String);
@@ -20,12 +22,18 @@ impl Manifest {
         assert_eq!(manifest.value("publishNotReadyAddresses"), "true");
         assert_eq!(manifest.value("type"), "RollingUpdate");
         assert_eq!(TEXT.matches("Probe:").count(), 1, "only readiness");
+        assert!(!TEXT.contains("minReadySeconds"));
         manifest
     }
 
     /// Returns the manifest with another number of replicas, and a list of as many peers.
     pub(super) fn scaled(&self, replicas: u64) -> Self {
-        let item = |k: u64| format!("kv-{k}={}", self.peer_address(k));
+        let item = |k: u64| {
+            format!(
+                "kv-{k}={}:7000",
+                self.host_in("$(NAMESPACE)", NodeId(k + 1))
+            )
+        };
         let list = |count| Vec::from_iter((0..count).map(item)).join(",\n              ");
         let before = self.number("replicas");
         assert!(self.0.contains(&list(before)), "one item for each replica");
@@ -34,6 +42,11 @@ impl Manifest {
             &format!("replicas: {before}"),
             &format!("replicas: {replicas}"),
         ))
+    }
+
+    /// Returns the manifest of nodes that found their cluster by themselves.
+    pub(super) fn without_init(&self) -> Self {
+        Self(self.0.replace("- --wait-for-init", "#"))
     }
 
     pub(super) fn number(&self, key: &str) -> u64 {
@@ -62,19 +75,12 @@ impl Manifest {
         self.localise(words, layout, pod)
     }
 
-    /// Puts the loopback addresses and the directory of a pod into its arguments.
+    /// Puts the variables and the directory of a pod into its arguments.
     fn localise(&self, words: Vec<String>, layout: &Layout, pod: NodeId) -> Vec<String> {
-        let localise = |mut word: String| {
-            for (peer, address) in &layout.peers {
-                word = word.replace(&self.peer_address(peer.0 - 1), address);
-            }
+        let localise = |word: String| {
             let word = word
                 .replace("$(POD)", &name(pod))
-                .replace("0.0.0.0:7000", &layout.peers[&pod])
-                .replace("0.0.0.0:7001", &layout.clients[&pod])
-                .replace("127.0.0.1:7001", &layout.clients[&pod]);
-            let is_local = word.matches(':').count() == word.matches("127.0.0.1:").count();
-            assert!(is_local && !word.contains(":700"), "{word}");
+                .replace("$(NAMESPACE)", NAMESPACE);
             let mount = self.value("mountPath");
             assert!(!word.contains('/') || word.contains(mount), "{word}");
             word.replace(mount, layout.data(pod).to_str().unwrap())
@@ -82,9 +88,17 @@ impl Manifest {
         words.into_iter().map(localise).collect()
     }
 
-    fn peer_address(&self, ordinal: u64) -> String {
-        let service = self.value("serviceName");
-        format!("kv-{ordinal}.{service}.$(NAMESPACE).svc:7000")
+    /// Returns the host name of a pod.
+    pub(super) fn host(&self, pod: NodeId) -> String {
+        self.host_in(NAMESPACE, pod)
+    }
+
+    fn host_in(&self, namespace: &str, pod: NodeId) -> String {
+        format!(
+            "{}.{}.{namespace}.svc",
+            name(pod),
+            self.value("serviceName")
+        )
     }
 
     /// Returns the value of the first field with this key.
