@@ -19,8 +19,11 @@ from pathlib import Path
 
 FOLDER = Path(__file__).resolve().parent.parent / "docs/operating"
 
-# Each page continues with the cluster of the earlier ones.
-PAGES = ["starting.md", "restarting.md", "replacing.md", "backup.md", "recovery.md"]
+# Each page continues in the shell of the earlier ones, and with their cluster.
+PAGES = ["starting.md", "restarting.md", "replacing.md", "backup.md", "recovery.md", "witness.md"]
+
+# The commands that precede a page which starts a cluster of its own.
+PREPARATIONS = {"witness.md": "for n in 0 1 2; do stop $n; done\nrm -r data\n"}
 
 SECONDS = 180
 
@@ -31,8 +34,9 @@ class Step:
     output: str = ""
 
 
-def steps(page: str) -> list[Step]:
-    found: list[Step] = []
+def steps(name: str) -> list[Step]:
+    page = (FOLDER / name).read_text()
+    found = [Step(PREPARATIONS[name])] if name in PREPARATIONS else []
     for _, language, text in re.findall(r"^( *)```(\w+)\n(.*?)^\1```", page, re.MULTILINE | re.DOTALL):
         if language == "text":
             found[-1].output = text
@@ -73,7 +77,7 @@ def run(script: str, programs: Path, work: Path) -> bool:
 
 
 def main(programs: str) -> int:
-    typed = [(page, step) for page in PAGES for step in steps((FOLDER / page).read_text())]
+    typed = [(page, step) for page in PAGES for step in steps(page)]
     script = "".join(f"{{\n{step.commands}}} >{number}.out 2>&1\n" for number, (_, step) in enumerate(typed))
     with ExitStack() as stack:
         work = Path(stack.enter_context(tempfile.TemporaryDirectory()))

@@ -91,12 +91,11 @@ async fn audit(client: Client<Registry>, from: LogIndex) -> Result<(), Error> {
     Ok(())
 }
 
-async fn serve(number: u8, join: bool) -> Result<(), Error> {
+async fn serve(number: u8) -> Result<(), Error> {
     let server = Server::named("registry", format!("r{number}"))
         .peers("r1=127.0.0.1:7001, r2=127.0.0.1:7002, r3=127.0.0.1:7003")
         .clients(format!("127.0.0.1:710{number}"))
         .data(format!("data/r{number}"))
-        .join(join)
         .keep_feed(64 << 20)
         .on_log(|line| println!("{line}"))
         .start(Registry::default())
@@ -110,17 +109,14 @@ async fn main() -> Result<(), Error> {
     let client = || synod::ClientBuilder::new("registry", servers).build();
     let arguments = Vec::from_iter(std::env::args().skip(1));
     match Vec::from_iter(arguments.iter().map(String::as_str))[..] {
-        ["node", number] => serve(number.parse()?, false).await?,
-        ["node", number, "--join"] => serve(number.parse()?, true).await?,
+        ["node", number] => serve(number.parse()?).await?,
         ["work", service, address] => {
             let (service, address) = (service.into(), address.into());
             work(client()?, Worker { service, address }).await?;
         }
         ["show", service] => show(client()?, service).await?,
         ["audit", from] => audit(client()?, LogIndex(from.parse()?)).await?,
-        _ => println!(
-            "usage: node NUMBER [--join] | work SERVICE ADDRESS | show SERVICE | audit INDEX"
-        ),
+        _ => println!("usage: node NUMBER | work SERVICE ADDRESS | show SERVICE | audit INDEX"),
     }
     Ok(())
 }
