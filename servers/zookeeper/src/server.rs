@@ -285,6 +285,16 @@ impl Server {
         self.proposer.failed(now);
     }
 
+    /// Tells the server that the log still works on one of its proposals, and will report the
+    /// outcome. A [`tick`](Self::tick) with the same `now` then repeats entries only after
+    /// [`proposal_failed`](Self::proposal_failed).
+    ///
+    /// This call is optional, and helps on slow networks. Without it, the server takes a slow
+    /// proposal for a lost one, and its copies delay all later entries.
+    pub fn proposal_pending(&mut self, now: Instant) {
+        self.proposer.skip_retry(now);
+    }
+
     /// Tells the server that it has applied every entry that was committed at the time `at`, which
     /// you can prove with a linearizable read that began at that time.
     ///

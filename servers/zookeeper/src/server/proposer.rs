@@ -47,9 +47,11 @@ pub(super) struct Proposer {
     next_number: u64,
     /// How many of `in_flight` the driver has taken since the last retry.
     taken: usize,
-    /// The retries since the last applied entry.
+    /// The retries since the last applied entry, including skipped ones.
     retries: u32,
     retry_at: Option<Instant>,
+    /// Whether one of the `taken` entries may have failed, so that the next retry is needed.
+    has_failed: bool,
 }
 
 #[derive(Debug)]
@@ -78,6 +80,7 @@ impl Proposer {
             taken: 0,
             retries: 0,
             retry_at: None,
+            has_failed: false,
         }
     }
 
@@ -106,7 +109,7 @@ impl Proposer {
         self.waiting.is_empty() && self.in_flight.is_empty()
     }
 
-    /// Returns whether operations wait, and the oldest entry has been proposed more than once.
+    /// Returns whether operations wait, and the oldest entry has been due for a retry.
     pub(super) fn is_stalled(&self) -> bool {
         self.retries > 0 && !self.waiting.is_empty()
     }
@@ -244,6 +247,7 @@ impl Proposer {
         let proposal = self.in_flight.pop_front();
         self.taken = self.taken.saturating_sub(1);
         self.retries = 0;
+        self.has_failed &= self.taken > 0;
         self.retry_at = (self.taken > 0).then(|| now + self.pause());
         proposal
     }
@@ -254,7 +258,16 @@ impl Proposer {
         }
     }
 
+    /// Skips a retry that is due only because time has passed.
+    pub(super) fn skip_retry(&mut self, now: Instant) {
+        if !self.has_failed && self.retry_at.is_some_and(|at| at <= now) {
+            self.retries = self.retries.saturating_add(1);
+            self.retry_at = Some(now + self.pause());
+        }
+    }
+
     pub(super) fn failed(&mut self, now: Instant) {
+        self.has_failed = self.taken > 0;
         self.retry_at = self.retry_at.map(|at| at.min(now + FAILURE_PAUSE));
     }
 
@@ -274,6 +287,7 @@ impl Proposer {
 
     const fn retry(&mut self) {
         self.taken = 0;
+        self.has_failed = false;
         self.retries = self.retries.saturating_add(1);
         self.retry_at = None;
     }

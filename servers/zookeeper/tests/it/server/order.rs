@@ -229,3 +229,26 @@ fn a_snapshot_closes_connections_and_keeps_their_sessions() {
     assert!(cluster.has("/held") && !cluster.has("/never proposed"));
     cluster.assert_equal_replicas();
 }
+
+#[test]
+fn a_pending_proposal_is_repeated_only_after_a_failure_or_when_the_log_is_done_with_it() {
+    let (mut cluster, client) = Cluster::with_client();
+    let wait_for_log = |cluster: &mut Cluster| {
+        cluster.nodes[1].server.proposal_pending(cluster.now + STEP);
+        cluster.run(STEP);
+    };
+    for (path, fails) in [("/a", true), ("/b", false)] {
+        cluster.nodes[1].is_cut_off = true;
+        cluster.send(client, [put(path, "")]);
+        cluster.nodes[1].is_cut_off = false;
+        (0..4).for_each(|_| wait_for_log(&mut cluster));
+        assert!(!cluster.has(path));
+        if fails {
+            cluster.nodes[1].server.proposal_failed(cluster.now);
+            wait_for_log(&mut cluster);
+        } else {
+            cluster.run(10 * STEP);
+        }
+        assert_eq!(cluster[client].take(), ["ok"]);
+    }
+}
