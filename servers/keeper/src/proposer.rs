@@ -50,7 +50,7 @@ pub(crate) async fn run(shared: &Shared, node: &Handle) -> ! {
         let mut timer = shared.clock.sleep_until(tick);
         while proposer.next_tick == tick {
             for entry in shared.take_outputs() {
-                proposer.propose(entry);
+                proposer.under_way.push(proposer.propose(entry));
             }
             tokio::select! {
                 biased;
@@ -73,7 +73,7 @@ struct Proposer<'a> {
     shared: &'a Shared,
     node: &'a Handle,
     task: Task,
-    /// The proposals to the present leader.
+    /// The machine's proposals to the present leader.
     under_way: FuturesUnordered<Proposal>,
     /// At most one linearizable read, which shows that these were not committed when it began.
     read: FuturesUnordered<Reading>,
@@ -84,10 +84,10 @@ struct Proposer<'a> {
 }
 
 impl Proposer<'_> {
-    fn propose(&self, entry: Bytes) {
+    fn propose(&self, entry: Bytes) -> Proposal {
         // The machine orders and deduplicates its batches, so it needs no session of the node.
         let command = SessionCommand::Plain(entry).to_bytes();
-        self.under_way.push(self.node.propose(command));
+        self.node.propose(command)
     }
 
     fn on_outcome(&mut self, error: Option<ProposeError>) {
@@ -124,7 +124,8 @@ impl Proposer<'_> {
         let now = self.shared.now();
         if is_full && now >= self.next_notice && self.node.leader() == Some(self.node.node()) {
             self.next_notice = now + DISK_FULL_INTERVAL;
-            self.propose(DISK_FULL);
+            // The next notice replaces a lost one.
+            drop(self.propose(DISK_FULL));
         }
     }
 
@@ -136,7 +137,13 @@ impl Proposer<'_> {
         }
 
         self.on_disk(self.node.metrics().disk_full == 1);
-        self.shared.input(Server::tick);
+        self.shared.input(|machine, now| {
+            // The machine's time-out remains for an entry that was committed and had no effect.
+            if !self.under_way.is_empty() {
+                machine.proposal_pending(now);
+            }
+            machine.tick(now);
+        });
         self.schedule_tick(self.shared.now() + TICK);
     }
 
