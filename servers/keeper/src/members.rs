@@ -51,7 +51,7 @@ impl Survey {
     /// Returns `None` if the node has stopped, or does not know its cluster yet.
     pub(crate) async fn take(shared: &Shared, server: &Server) -> Option<Self> {
         let config = &shared.config;
-        let stored = shared.inspect(|machine| machine.state().member_list());
+        let stored = shared.stored_list();
         let report = server.node().report().await.ok()?;
         let ensemble = report.cluster?.0;
         let applied = report.configuration.map(Membership::decode_all);
@@ -163,6 +163,14 @@ impl Survey {
         texts.join("; ")
     }
 
+    /// Returns whether a node outside this ensemble calls another node at this address. The members
+    /// do that too after the loss of a disk, until they have removed its node.
+    fn is_mistaken_by_non_member(&self, shared: &Shared) -> bool {
+        let mut members = self.status.voters.iter().chain(&self.status.learners);
+        let last = *shared.mistaken_by.borrow();
+        last.is_some_and(|(peer, at)| shared.now() < at + ATTEMPT && members.all(|it| *it != peer))
+    }
+
     fn has_listed_quorum(&self) -> bool {
         self.list.is_empty() || groups::is_quorum(&self.list, |id| self.voter(&name(*id)).is_some())
     }
@@ -254,7 +262,7 @@ pub(crate) async fn follow_list(shared: &Shared, server: &Server) -> ! {
             })
         } else if !survey.found.is_empty() {
             Err(survey.describe())
-        } else if shared.now() < *shared.mistaken_until.borrow() {
+        } else if shared.is_serving() && survey.is_mistaken_by_non_member(shared) {
             Err("others call an earlier server at this address: two ensembles may run".into())
         } else if !is_committed && shared.is_serving() {
             Err("the voters are not committed yet".into())
@@ -268,12 +276,12 @@ pub(crate) async fn follow_list(shared: &Shared, server: &Server) -> ! {
 
 /// Returns the receiver of the node's events. It notes calls for another node.
 pub(crate) fn observer(shared: &Shared) -> impl Fn(&Event) + use<> {
-    let (until, clock) = (shared.mistaken_until.clone(), shared.clock);
+    let (mistaken_by, clock) = (shared.mistaken_by.clone(), shared.clock);
     move |event| {
-        if let Event::Transport(TransportEvent::Refused { why, .. }) = event
+        if let Event::Transport(TransportEvent::Refused { peer, why, .. }) = event
             && matches!(why, Refusal::Recipient { .. })
         {
-            until.send_replace(clock.now() + ATTEMPT);
+            mistaken_by.send_replace(Some((*peer, clock.now())));
         }
     }
 }

@@ -56,10 +56,10 @@ impl Replica {
         Ok(())
     }
 
-    /// Builds the new state, and drops the old one, without the mutex.
+    /// Builds the new state without the mutex.
     fn install(&self, encoded: Chunks) -> Result<(), StateMachineError> {
         let state = State::from_snapshot_on(encoded, &self.thread)?;
-        drop(self.shared.input(|it, now| it.restore(state, now)));
+        self.shared.replace_state(Some(state));
         Ok(())
     }
 }
@@ -101,6 +101,8 @@ impl StateMachine for Replica {
 
     fn restore(&mut self, mut snapshot: Chunks) -> Result<(), StateMachineError> {
         self.arrival = Arrival::restore(&mut snapshot)?;
+        // The new tree takes the memory of the old one.
+        self.shared.replace_state(None);
         self.install(snapshot)
     }
 }
@@ -125,5 +127,47 @@ impl BuildOn for WritingThread {
         runtime.spawn(async move { drop(done.send(work())) });
         let ended = |_| StateMachineError::new("the task that builds the tree has ended");
         result.recv().map_err(ended)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::BytesMut;
+    use synod_zookeeper::Server;
+
+    use super::*;
+    use crate::{Config, setup};
+
+    #[test]
+    fn a_restore_first_drops_the_state_and_shows_no_client_the_empty_one() {
+        let config: Config = "dataDir=/data\nclientPort=2181".parse().unwrap();
+        let machine = Server::new(setup::machine(&config).unwrap(), config.id, 1);
+        let address = ([127, 0, 0, 1], 2181).into();
+        let shared = Arc::new(Shared::new(config, address, machine));
+        let mut replica = Replica::new(Arc::clone(&shared));
+        replica.apply(LogIndex(1), &shared.take_outputs()[0]);
+        let version = shared.stored_list().version;
+        shared.input(|it, _| it.publish_members("server.1=a:1:2", 7, version));
+        replica.apply(LogIndex(2), &shared.take_outputs()[0]);
+        let snapshot = replica.snapshot().unwrap().collect_bytes().unwrap();
+        let admits_client = || {
+            let (id, _) = shared.accept(address, [0; 16]).unwrap();
+            let outcome = shared.exchange(id, &mut BytesMut::new(), &mut Bytes::new());
+            outcome.is_some()
+        };
+
+        // A restore that lacks its last byte stops in the middle.
+        let cut = snapshot.slice(..snapshot.len() - 1);
+        replica.restore(cut.into()).unwrap_err();
+        assert_eq!(shared.membership(), "");
+        assert_eq!(shared.stored_list().ensemble, 7);
+        assert!(!admits_client());
+        assert_eq!(shared.without_restore(|| ()), None);
+
+        replica.restore(snapshot.clone().into()).unwrap();
+        assert!(shared.membership().starts_with("server.1"));
+        assert!(admits_client());
+        let restore = || replica.restore(snapshot.into()).unwrap();
+        assert_eq!(shared.without_restore(restore), None);
     }
 }

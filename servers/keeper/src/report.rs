@@ -162,10 +162,11 @@ pub(crate) async fn announce_service(shared: &Shared, server: &Server) -> ! {
 
         let service = match server.node().leader() {
             _ if is_gone => Err("its data directory was deleted or replaced"),
+            _ if shared.is_restoring() => Err("it loads a snapshot"),
             Some(leader) if shared.is_serving() => Ok(leader),
-            Some(_) => Err("its writes are overdue: a disk may need more than syncLimit"),
+            Some(_) => Err("its writes are overdue: it catches up, or a disk or a link is slow"),
             None if !groups::is_quorum(&shared.members(), runs) => Err("it reaches no quorum"),
-            None => Err("no leader is elected yet"),
+            None => Err("it hears no leader: an election runs, or its link to the leader is down"),
         };
         // A server that starts has not ceased to serve.
         if announced.map_or_else(|| service.is_err(), |it| it == service) {

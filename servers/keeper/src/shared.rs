@@ -14,7 +14,7 @@ use synod::core::{Instant, NodeId, Status};
 use synod::node::Handle;
 use synod_monitor::Task;
 use synod_time::{Clock as _, TokioClock};
-use synod_zookeeper::{AcceptError, ConnectionId, Output, Server, SessionInfo};
+use synod_zookeeper::{AcceptError, ConnectionId, MemberList, Output, Server, SessionInfo, State};
 use tokio::sync::{Notify, watch};
 
 use crate::config::Config;
@@ -38,8 +38,8 @@ pub(crate) struct Shared {
     pub(crate) has_list_failed: AtomicBool,
     /// Whether the data directory is deleted or replaced, so that clients must use another server.
     pub(crate) is_directory_gone: AtomicBool,
-    /// The time until which peers count as taking this server for another node.
-    pub(crate) mistaken_until: watch::Sender<Instant>,
+    /// The last peer that has taken this server for another node, and when.
+    pub(crate) mistaken_by: watch::Sender<Option<(NodeId, Instant)>>,
     /// The voters that this server has last seen committed.
     pub(crate) committed_voters: watch::Sender<Vec<NodeId>>,
     /// The report of the connections that the machine closes.
@@ -53,6 +53,10 @@ struct Guarded {
     open: HashMap<ConnectionId, Arc<Client>>,
     /// The time until which the disk of the leader counts as full.
     leader_full_until: Instant,
+    /// The list of the discarded state, while the machine waits for the state of a snapshot.
+    interim_list: Option<MemberList>,
+    /// How often the state has been replaced.
+    replacements: u64,
 }
 
 /// The other end of a connection.
@@ -68,6 +72,8 @@ impl Shared {
             machine,
             open: HashMap::new(),
             leader_full_until: Instant::START,
+            interim_list: None,
+            replacements: 0,
         };
         Self {
             closings: Task::start("keeper_closings", config.id.0),
@@ -80,7 +86,7 @@ impl Shared {
             has_renewal_failed: AtomicBool::new(false),
             has_list_failed: AtomicBool::new(false),
             is_directory_gone: AtomicBool::new(false),
-            mistaken_until: watch::Sender::new(Instant::START),
+            mistaken_by: watch::Sender::default(),
             committed_voters: watch::Sender::default(),
             guarded: Mutex::new(guarded),
         }
@@ -169,9 +175,42 @@ impl Shared {
             && self.inspect(|it| it.is_read_only(self.now()) && it.state().zxid().0 > 0)
     }
 
+    /// Replaces the state, and drops the old one without the mutex. With `None`, the server keeps
+    /// only its list, and admits no client until it has a state again.
+    pub(crate) fn replace_state(&self, state: Option<State>) {
+        let interim_list = state.is_none().then(|| self.stored_list());
+        let mut guarded = self.lock();
+        guarded.interim_list = interim_list;
+        guarded.replacements += 1;
+        let old = guarded
+            .machine
+            .restore(state.unwrap_or_default(), self.now());
+        self.release(guarded);
+        drop(old);
+    }
+
+    /// Runs `read`, and returns `None` unless the server has kept its state meanwhile. The empty
+    /// state during a restore has no ACL that would hide a path.
+    pub(crate) fn without_restore<T>(&self, read: impl FnOnce() -> T) -> Option<T> {
+        let before = self.lock().replacements;
+        let result = (!self.is_restoring()).then(read);
+        result.filter(|_| self.lock().replacements == before)
+    }
+
+    pub(crate) fn is_restoring(&self) -> bool {
+        self.lock().interim_list.is_some()
+    }
+
+    /// Returns the content of `/zookeeper/config`.
+    pub(crate) fn stored_list(&self) -> MemberList {
+        let guarded = self.lock();
+        let interim = guarded.interim_list.clone();
+        interim.unwrap_or_else(|| guarded.machine.state().member_list())
+    }
+
     /// Returns the list in `/zookeeper/config`, or that of `zoo.cfg` until there is one.
     pub(crate) fn members(&self) -> List {
-        let stored = self.inspect(|machine| machine.state().member_list());
+        let stored = self.stored_list();
         let list = list::parse(&stored.lines).ok();
         list.filter(|it| !it.is_empty())
             .unwrap_or_else(|| self.config.members.clone())
@@ -238,7 +277,7 @@ impl Shared {
         guarded
             .open
             .get(&id)
-            .filter(|_| !self.is_directory_gone.load(Relaxed))?;
+            .filter(|_| !self.is_directory_gone.load(Relaxed) && guarded.interim_list.is_none())?;
         let now = self.now();
         let has_room = guarded.machine.receive(id, input, now);
         if output.is_empty() {

@@ -58,7 +58,11 @@ pub(super) async fn run(name: &str, head: Parts, visit: Visit) -> (StatusCode, S
         _ => match figures(name, shared, &summary) {
             Some(values) => Some(finish(name, Ok(values))),
             None => {
-                let work = move || finish(name, list(name, &visit, &summary, &head));
+                let work = move || {
+                    let read = || list(name, &visit, &summary, &head);
+                    let listed = visit.shared.without_restore(read);
+                    finish(name, listed.unwrap_or_else(|| Err(not_serving())))
+                };
                 in_background(&LISTS, work).await
             }
         },
