@@ -62,6 +62,8 @@ pub struct Config {
     pub(crate) protocol: Protocol,
     /// Whether an empty directory never founds an ensemble or a standalone server.
     pub(crate) joins: bool,
+    /// Whether empty servers found an ensemble only at `synod-ctl init`.
+    pub(crate) waits_for_init: bool,
     pub(crate) tick: Duration,
     pub(crate) init_limit: u32,
     pub(crate) sync_limit: u32,
@@ -171,6 +173,7 @@ impl Config {
             listens_on_all_addresses: settings.boolean("quorumListenOnAllIPs", false)?,
             protocol,
             joins: settings.boolean("synod.join", false)?,
+            waits_for_init: settings.boolean("synod.waitForInit", false)?,
             tick,
             init_limit: settings.count("initLimit", 10)?,
             sync_limit: settings.count("syncLimit", 5)?,
@@ -195,6 +198,7 @@ impl Config {
             warnings: std::mem::take(&mut settings.warnings),
         };
         check_ctl(&config, &settings)?;
+        check_init(&config, &settings)?;
         Ok(config)
     }
 }
@@ -223,6 +227,19 @@ fn check_ctl(config: &Config, settings: &Settings) -> Result<(), ConfigError> {
          skipACL=yes, a clientPort on the same host, no required login and no sslQuorum can do \
          without",
     ))
+}
+
+/// Refuses `synod.waitForInit` on a server that no `synod-ctl init` could reach.
+fn check_init(config: &Config, settings: &Settings) -> Result<(), ConfigError> {
+    let why = match &config.security.ctl {
+        _ if !config.waits_for_init => return Ok(()),
+        _ if config.members.is_empty() => {
+            "needs server lines, and standaloneEnabled=false if that is one line"
+        }
+        None => "needs synod.ctl.port, at which the server takes `synod-ctl init`",
+        Some(_) => return Ok(()),
+    };
+    Err(settings.required("synod.waitForInit")?.error(why))
 }
 
 fn data_log_dir(settings: &mut Settings, data_dir: &Path) -> Result<PathBuf, ConfigError> {

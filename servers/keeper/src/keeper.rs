@@ -88,6 +88,11 @@ impl Keeper {
         let address = ports.local_addr();
         let admin = admin::Ports::open(&config).await?;
 
+        if let Some(address) = setup::wildcard_for_peers(&config) {
+            let _entered = config.span().entered();
+            tracing::info!("listens for peers at {address}");
+        }
+
         let shared = Arc::new(Shared::new(config, address, machine));
         let stop = Arc::new(Notify::new());
         let running = run(

@@ -13,6 +13,7 @@ use synod::{Protocol, Server, ServerBuilder, StartError};
 use crate::config::{self, Config, Security};
 use crate::error::Error;
 use crate::list::{groups, name};
+use crate::system;
 
 /// The subdirectory of `dataDir` with the log and the snapshots.
 pub(crate) const OWN_DIRECTORY: &str = "synod";
@@ -127,7 +128,9 @@ pub(crate) fn on_disk(config: &Config) -> Result<ServerBuilder, Error> {
             .peer_network(Tunnel::new(|_| pending()))
             .found(!config.joins)
     } else {
-        ensemble(cluster, config).join(config.joins)
+        ensemble(cluster, config)
+            .join(config.joins)
+            .wait_for_init(config.waits_for_init)
     };
     let directory = config.data_dir.join(OWN_DIRECTORY);
     // Another thread reads this tail, so later entries could not reuse its memory.
@@ -167,14 +170,20 @@ fn ensemble(cluster: String, config: &Config) -> ServerBuilder {
         .founders(Vec::from_iter(founders.map(name)).join(","))
         // With groups, `members` replaces a voter, because it takes the weights from the list.
         .replace_lost(config.allows_reconfig || !groups::are_in(&config.members));
-    let own = &config.members[&config.id].peer;
-    if !config.listens_on_all_addresses {
-        builder
-    } else if own.host.as_ref().is_some_and(|host| host.contains(':')) {
-        builder.listen(format!("[::]:{}", own.port))
-    } else {
-        builder.listen(format!("0.0.0.0:{}", own.port))
+    match wildcard_for_peers(config) {
+        Some(address) => builder.listen(address),
+        None => builder,
     }
+}
+
+/// Returns the address at which a server listens with `quorumListenOnAllIPs`.
+pub(crate) fn wildcard_for_peers(config: &Config) -> Option<String> {
+    let own = config.members.get(&config.id);
+    let own = &own.filter(|_| config.listens_on_all_addresses)?.peer;
+    let needs_ipv6 = own.host.as_ref().is_some_and(|host| host.contains(':'));
+    let takes_ipv6 = needs_ipv6 || system::has_dual_stack();
+    let host = if takes_ipv6 { "[::]" } else { "0.0.0.0" };
+    Some(format!("{host}:{}", own.port))
 }
 
 /// Sets the protocol, its time-outs, the limits of the log, and the advice in messages.

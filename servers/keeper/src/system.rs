@@ -1,9 +1,11 @@
 //! The questions whose answers each operating system gives in its own way.
 
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream, ToSocketAddrs as _};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, TcpStream, ToSocketAddrs as _};
 use std::path::Path;
 use std::time::Duration;
+
+use socket2::{Domain, Socket, Type};
 
 /// The time in which a listener on this machine accepts a connection.
 const CONNECT: Duration = Duration::from_millis(250);
@@ -24,6 +26,15 @@ pub(crate) fn has_listener(address: &str) -> bool {
         && address
             .to_socket_addrs()
             .is_ok_and(|mut all| all.any(accepts))
+}
+
+/// Returns whether a listener of `synod` at `[::]` accepts both IPv6 and IPv4.
+pub(crate) fn has_dual_stack() -> bool {
+    let any = SocketAddr::from((Ipv6Addr::UNSPECIFIED, 0));
+    Socket::new(Domain::IPV6, Type::STREAM, None).is_ok_and(|socket| {
+        let takes_ipv4 = cfg!(windows) || socket.only_v6().is_ok_and(|is_only| !is_only);
+        takes_ipv4 && socket.bind(&any.into()).is_ok()
+    })
 }
 
 /// Returns the owner of a directory, if this process runs as root and the owner is another user.

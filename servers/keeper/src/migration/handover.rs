@@ -141,8 +141,8 @@ fn confirm(stored: &Stored, first: Option<Import>) -> Result<(), Error> {
     }
     let why = format!(
         "the ensemble has begun without this import of the zxid {:#x}. To use it, stop all \
-         servers, remove synod.join, move dataDir/synod away on each, and import on each. To do \
-         without it, move this file and version-2 away",
+         servers, remove any synod.join, move dataDir/synod away on each, and import on each. To \
+         do without it, move this file and version-2 away",
         stored.import.zxid
     );
     Err(Error::migration(&stored.path, why))

@@ -90,7 +90,7 @@ fn warn_of_missing_settings(config: &Config, state: &State) {
 /// A log without a tree does not count, so that a server which waits for imports can get one.
 fn refuse_own_data(config: &Config) -> Result<(), Error> {
     let why = "it has data of synod-keeper, which an import does not replace; to begin again, \
-               remove synod.join and move this directory away on all servers, which loses all \
+               remove any synod.join and move this directory away on all servers, which loses all \
                writes since the move unless `synod-keeper export` has saved them";
     let refusal = || Error::migration(&config.data_dir.join(OWN_DIRECTORY), why);
     replay(config)?.map_or(Ok(()), |_| Err(refusal()))

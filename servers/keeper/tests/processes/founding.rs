@@ -268,3 +268,24 @@ async fn foreign_or_damaged_data_is_not_taken_for_an_empty_directory() {
     }
     assert_fails(Keeper::start(config("")).await, "keep myid");
 }
+
+#[test]
+fn a_server_logs_the_snapshot_that_it_sends() {
+    let mut ensemble = Ensemble::started(&[1], "");
+    put(&mut ensemble.client(1), "/first", "1");
+    ensemble.stop(1);
+    // The log of a recovered server begins with a snapshot.
+    order_recovery(&ensemble.directory(1).join("synod"));
+    ensemble.start(1);
+    ensemble.stop(1);
+    ensemble.listed.insert(2, "");
+
+    let capture = Capture::start();
+    trials::block_on(async {
+        let leader = Keeper::start(ensemble.config(1)).await.unwrap();
+        let joiner = Keeper::start(ensemble.config(2)).await.unwrap();
+        eventually(async || capture.count("begins to send node") > 0).await;
+        leader.shutdown().await.unwrap();
+        joiner.shutdown().await.unwrap();
+    });
+}

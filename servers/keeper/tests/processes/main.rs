@@ -9,6 +9,7 @@ mod ensemble;
 mod founding;
 #[path = "../it/admin/http.rs"]
 mod http;
+mod init;
 mod migration;
 #[path = "../it/process.rs"]
 mod process;

@@ -164,3 +164,12 @@ fn an_option_in_a_script_that_restricts_a_port_refuses_the_start_until_it_is_cop
         site.load(&format!("{LEAST}{line}")).unwrap();
     }
 }
+
+#[test]
+fn a_server_waits_only_for_an_init_that_can_reach_it() {
+    let waits = "dataDir=DIR\nclientPort=2181\nsynod.waitForInit=true\nskipACL=yes\n";
+    let load = |lines: &str| Site::new().load(&format!("{waits}{lines}"));
+    assert_error(load("synod.ctl.port=2191"), &["needs server lines"]);
+    assert_error(load(THREE), &["needs synod.ctl.port"]);
+    load("server.1=a:2888:3888\nstandaloneEnabled=false\nsynod.ctl.port=2191").unwrap();
+}
