@@ -50,8 +50,9 @@ impl Meter {
             inspection: Instant::now() + INTERVAL,
         };
         meter.health.note_cut(engine);
-        note_files(engine);
+        // In this order, or the opening would wait forever for a directory that has just gone.
         meter.measure(engine);
+        note_files(engine);
         meter
     }
 

@@ -360,3 +360,29 @@ async fn a_path_that_still_leads_to_the_open_files_is_not_accused() {
     };
     futures::future::join_all(acts.into_iter().enumerate().map(case)).await;
 }
+
+#[test]
+#[cfg_attr(
+    windows,
+    ignore = "Windows does not rename a directory with open files"
+)]
+fn an_opening_ends_although_its_directory_goes() {
+    for step in 1.. {
+        let scene = Scene::new(|root| fs::rename(root.join("data"), root.join("aside")).unwrap());
+        let directory = Hooked(OsDirectory::new(scene.path("data")).unwrap(), scene.clone());
+        scene.countdown.store(step, SeqCst);
+        let (ended, end) = std::sync::mpsc::channel();
+        std::thread::spawn(move || {
+            drop(Wal::open_on(Arc::new(directory), WalConfig::default()));
+            ended.send(()).unwrap();
+        });
+        assert_eq!(
+            end.recv_timeout(Duration::from_secs(20)),
+            Ok(()),
+            "step {step}"
+        );
+        if scene.countdown.load(SeqCst) > 0 {
+            break;
+        }
+    }
+}
