@@ -201,11 +201,13 @@ pub(crate) fn tune(builder: ServerBuilder, config: &Config) -> ServerBuilder {
         unapplied_bytes: 2 << 20,
         ..LogLimits::default()
     };
+    // A forwarded batch that times out is sent again, which makes a slow link slower.
+    let request_timeout = (sync_limit(config) / 2).max(Duration::from_secs(2));
     let raft_limits = limits.clone();
     synod::wording::advise(builder, crate::report::advice)
         .protocol(config.protocol)
         .zab(move |zab| {
-            zab.limits(limits)
+            zab.limits(limits).request_timeout(request_timeout)
                 .sync_limit(silence)
                 .heartbeat_interval(heartbeat)
                 // An election waits this long for the vote of the silent leader.
@@ -213,6 +215,7 @@ pub(crate) fn tune(builder: ServerBuilder, config: &Config) -> ServerBuilder {
         })
         .raft(move |raft| {
             raft.limits(raft_limits)
+                .request_timeout(request_timeout)
                 .election_timeout(silence * 3 / 4..=silence * 5 / 4)
                 .heartbeat_interval(heartbeat)
         })

@@ -55,7 +55,7 @@ pub(crate) async fn answer(word: [u8; 4], shared: &Shared) -> Option<String> {
             format!("datadir_size: {bytes}\nlogdir_size: {bytes}\n")
         }
         "hash" => {
-            let (zxid, tree) = tree(shared);
+            let (zxid, tree) = shared.without_restore(|| tree(shared))?;
             let digest = in_background(&LISTS, move || tree.digest()).await?;
             format!("{zxid} : {digest}\n")
         }
@@ -63,7 +63,7 @@ pub(crate) async fn answer(word: [u8; 4], shared: &Shared) -> Option<String> {
         "stat" => summary.srvr(&lists::clients(shared)),
         "mntr" => summary.with_open_files().await.mntr(),
         "cons" => lists::connections(shared),
-        "dump" => lists::sessions(shared),
+        "dump" => shared.without_restore(|| lists::sessions(shared))?,
         "wchs" => lists::watch_counts(shared),
         "wchc" => lists::watches_by_session(shared),
         "wchp" => lists::watches_by_path(shared),

@@ -47,21 +47,23 @@ impl Summary {
         };
         let tasks = [&shared.has_renewal_failed, &shared.has_list_failed];
         let voters = count_voters(&shared.committed_voters.borrow(), &status.voters);
-        shared.inspect(|machine| {
-            let tree = machine.state().tree();
-            Some(Self {
-                report,
-                mode,
-                uptime: shared.uptime(),
-                statistics: machine.statistics(),
-                zxid: machine.state().zxid(),
-                nodes: tree.node_count(),
-                ephemerals: tree.ephemeral_count(),
-                data_bytes: tree.approximate_data_size(),
-                is_disk_full: machine.is_disk_full(),
-                failing_tasks: tasks.iter().filter(|it| it.load(Relaxed)).count() as u64,
-                voters,
-                open_files: None,
+        shared.without_restore(|| {
+            shared.inspect(|machine| {
+                let tree = machine.state().tree();
+                Self {
+                    report,
+                    mode,
+                    uptime: shared.uptime(),
+                    statistics: machine.statistics(),
+                    zxid: machine.state().zxid(),
+                    nodes: tree.node_count(),
+                    ephemerals: tree.ephemeral_count(),
+                    data_bytes: tree.approximate_data_size(),
+                    is_disk_full: machine.is_disk_full(),
+                    failing_tasks: tasks.iter().filter(|it| it.load(Relaxed)).count() as u64,
+                    voters,
+                    open_files: None,
+                }
             })
         })
     }
