@@ -9,7 +9,7 @@ use std::time::Duration;
 use synod_core::{Clock as _, NodeId, ReadLevel};
 use synod_node::backup::BackupInfo;
 
-use super::leader::{Leader, best_informed};
+use super::leader::{Leader, SURVEY, best_informed};
 use super::nodes::{ANSWER, Nodes};
 use super::{AdminError, backup};
 use crate::addresses::parse_item;
@@ -218,6 +218,16 @@ impl Admin {
     pub async fn transfer(&self, to: u64) -> Result<(), AdminError> {
         let (node, leader) = (NodeId(to), self.begin());
         check_voter(&leader.find().await?, node)?;
+        // The leader's refusal looks like those that pass.
+        if self
+            .nodes
+            .status(node, SURVEY)
+            .await
+            .is_ok_and(|it| it.role == "witness")
+        {
+            let why = "it is a witness; choose a replica".into();
+            return Err(AdminError::Refused { node, why });
+        }
         leader.complete(Operation::Transfer(node)).await
     }
 

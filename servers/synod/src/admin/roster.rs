@@ -1,9 +1,11 @@
 //! The calls of an operator that concern the founding, and the names and the readiness of nodes.
 
 use futures::future::select_ok;
-use synod_core::{LogIndex, NodeId};
+use synod_core::{Clock as _, LogIndex, NodeId};
+use synod_time::timeout;
 
 use super::error::reason;
+use super::nodes::ANSWER;
 use super::{Admin, AdminError};
 use crate::status::{NodeStatus, Roster, RosterEntry};
 use crate::wire::Operation::{AddLearner, Promote, Replace};
@@ -25,7 +27,13 @@ impl Admin {
         let call = self.begin();
         let mut reported = String::new();
         loop {
-            match self.nodes.dialler.init().await {
+            let dialler = &self.nodes.dialler;
+            let within = call.until.since(dialler.runtime.now()).max(ANSWER);
+            let silence = |_| AdminError::TimedOut("a founder does not answer".into());
+            match timeout(&dialler.runtime, within, dialler.init())
+                .await
+                .map_err(silence)?
+            {
                 Response::Done(_) => return Ok(()),
                 refusal @ Response::Refused(Some(node), _) => {
                     return Err(AdminError::refused(node, refusal));

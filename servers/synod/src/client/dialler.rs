@@ -4,7 +4,7 @@
 //! and a leader without a route. The connection of each greeting stays open, so that the client
 //! also notices the end of a node to which it sends nothing.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::io;
 use std::pin::pin;
@@ -12,15 +12,14 @@ use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::task::{Poll, ready};
 use std::time::Duration;
 
+use futures::FutureExt as _;
 use futures::channel::oneshot;
-use futures::future::BoxFuture;
-use futures::stream::FuturesUnordered;
-use futures::{FutureExt as _, StreamExt as _};
+use futures::future::{BoxFuture, Either, select, select_ok};
 use synod_core::{Clock as _, Instant, NodeId};
 use synod_monitor::Task;
 use synod_time::{Backoff, timeout};
 
-use super::directory::{Contact, Directory, Probe, copy};
+use super::directory::{Contact, Directory, Origin, Probe, copy};
 use super::greeter::{Answer, Greeter};
 use crate::runtime::{Runtime, lock};
 use crate::status::Roster;
@@ -34,6 +33,9 @@ const LOOK_UP: Duration = Duration::from_secs(20);
 
 /// How long a connection waits for a look-up before it uses the result of the previous one.
 const REPEATED_LOOK_UP: Duration = Duration::from_millis(200);
+
+/// How long a client tries only the name of a server, and after its failure only its IP addresses.
+const HEAD_START: Duration = Duration::from_millis(200);
 
 /// A server that closes a spare connection later than this does so for its age, not for room.
 const EVICTION: Duration = Duration::from_secs(600);
@@ -138,7 +140,7 @@ impl Dialler {
         let (framed, answer) = match self.take_spare(address) {
             Some(spare) => spare,
             None => {
-                let greeted = self.greet(address, self.sockets(address).await).await;
+                let greeted = self.greet(address, self.resolve(address).await).await;
                 greeted.inspect_err(|_| self.refresh())?
             }
         };
@@ -174,15 +176,18 @@ impl Dialler {
     /// Opens a connection to a server of the cluster that the directory does not know of. The
     /// caller may leave it unread.
     pub(super) async fn connect_aside(self: &Arc<Self>, address: &str) -> Option<Framed> {
-        let sockets = self.sockets(address).await.ok()?;
-        let listed = self.directory().contacts.get(address)?.listed();
-        let (framed, answer) = self.greeter.greet(sockets, listed).await.ok()?;
+        let (framed, answer) = self
+            .reach(address, self.resolve(address).await)
+            .await
+            .ok()?;
         self.directory().serves(&answer).then_some(framed)
     }
 
-    /// Sends the command to found to the first address that takes it, and returns the response.
+    /// Sends the command to found to the first given address that takes it, and returns the response.
     pub(crate) async fn init(&self) -> Response {
-        let addresses = Vec::from_iter(self.directory().contacts.keys().cloned());
+        let given =
+            |(at, it): (&String, &Contact)| (it.origin != Origin::Learned).then(|| at.clone());
+        let addresses = Vec::from_iter(self.directory().contacts.iter().filter_map(given));
         let mut failures = Vec::new();
         for address in addresses {
             match self.greeter.init(&address).await {
@@ -292,43 +297,48 @@ impl Dialler {
         }
     }
 
-    /// Returns the addresses at which the server of a name is expected.
-    async fn sockets(self: &Arc<Self>, address: &str) -> io::Result<Vec<String>> {
-        let detour = self
+    /// Greets the server of a name. If that is slow or fails, this also tries the IP addresses that
+    /// other servers have reported, because a resolver may keep the former one of a restarted pod.
+    async fn reach(
+        &self,
+        address: &str,
+        sockets: io::Result<Vec<String>>,
+    ) -> io::Result<(Framed, Answer)> {
+        let known = |it: &Contact| (it.listed(), it.reported.clone());
+        let (listed, mut reported) = self
             .directory()
             .contacts
             .get(address)
-            .and_then(|it| it.detour.clone());
-        match detour {
-            Some(detour) => Ok(vec![detour]),
-            None => self.resolve(address).await,
+            .map(known)
+            .unwrap_or_default();
+        reported.retain(|(_, at)| sockets.iter().flatten().all(|it| it != at));
+        let mut by_name = pin!(async { self.greeter.greet(sockets?, listed).await });
+        if reported.is_empty() {
+            return by_name.await;
         }
-    }
 
-    /// Looks for a node at its reported IP addresses, unless it is the node that was `met` under its
-    /// name. A resolver may keep the former address of a restarted pod.
-    async fn find_detour(self: &Arc<Self>, address: &str, met: Option<NodeId>) {
-        let mut untried = BTreeSet::new();
-        if let Some(contact) = self.directory().contacts.get_mut(address) {
-            contact.detour = None;
-            let tried = contact.sockets.iter().flatten().flatten();
-            untried.clone_from(&contact.reported);
-            untried.retain(|(node, at)| met != Some(*node) && tried.clone().all(|it| it != at));
-        }
-        let greet = |(node, socket): (NodeId, String)| async move {
-            let (_, answer) = self
-                .greeter
-                .greet(vec![socket.clone()], Some(node))
-                .await
-                .ok()?;
-            (answer.node == node && self.directory().serves(&answer)).then_some((socket, answer))
-        };
-        let mut attempts = FuturesUnordered::from_iter(untried.into_iter().map(greet));
-        while let Some(attempt) = attempts.next().await {
-            if let Some((socket, answer)) = attempt {
-                self.update_contact(address, |contact| contact.detour = Some(socket));
-                return self.update(|directory| directory.record(address, Ok(&answer)));
+        let nodes = Vec::from_iter(reported.iter().map(|(node, _)| *node));
+        let by_ip = select_ok(reported.into_iter().map(|(node, socket)| {
+            Box::pin(async move {
+                let greeted = self.greeter.greet(vec![socket], Some(node)).await.ok();
+                greeted
+                    .filter(|(_, it)| it.node == node && self.directory().serves(it))
+                    .ok_or(())
+            })
+        }));
+        let by_ip = async { Some(by_ip.await.ok()?.0) }.boxed();
+        match timeout(&self.runtime, HEAD_START, &mut by_name).await {
+            Ok(Ok(greeted)) if nodes.contains(&greeted.1.node) => Ok(greeted),
+            // The server may be down, and its IP address silent for this client.
+            Ok(other) => {
+                let found = timeout(&self.runtime, HEAD_START, by_ip).await;
+                found.ok().flatten().map_or(other, Ok)
             }
+            Err(_) => match select(by_name, by_ip).await {
+                Either::Left((greeted, _)) => greeted,
+                Either::Right((Some(greeted), _)) => Ok(greeted),
+                Either::Right((None, by_name)) => by_name.await,
+            },
         }
     }
 
@@ -368,12 +378,7 @@ impl Dialler {
         address: &str,
         sockets: io::Result<Vec<String>>,
     ) -> io::Result<(Framed, Answer)> {
-        let listed = self
-            .directory()
-            .contacts
-            .get(address)
-            .and_then(|it| it.listed());
-        let greeted = async { self.greeter.greet(sockets?, listed).await }.await;
+        let greeted = self.reach(address, sockets).await;
         self.update(|directory| directory.record(address, greeted.as_ref().map(|it| &it.1)));
         if let Some(task) = self.tasks.get(address) {
             task.attempted(self.runtime.now(), &greeted);
@@ -395,7 +400,6 @@ impl Dialler {
                     greeting.await
                 }
             };
-            let met = greeted.as_ref().ok().map(|(_, answer)| answer.node);
             let (guard, taken) = oneshot::channel();
             self.update_contact(&address, |contact| {
                 contact.probe = Probe::Idle;
@@ -410,7 +414,6 @@ impl Dialler {
             let began = self.runtime.now();
             let watcher = watch(Arc::downgrade(&self), address.clone(), began, taken);
             self.runtime.spawn(watcher);
-            self.find_detour(&address, met).await;
         })
     }
 

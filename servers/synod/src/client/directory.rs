@@ -63,8 +63,6 @@ pub(super) struct Contact {
     pub(super) is_resolving: bool,
     /// The node with this host name, and its IP addresses as the servers have last reported them.
     pub(super) reported: BTreeSet<(NodeId, String)>,
-    /// The one of those addresses that has answered in place of the name.
-    pub(super) detour: Option<String>,
     pub(super) answer: Option<Answer>,
     pub(super) failure: Option<io::Error>,
     /// The connection of the last probe, until a request needs it. Dropping the sender ends its watcher.
@@ -149,9 +147,10 @@ impl Directory {
         let votes = self.given().filter(|it| self.leads_here(it)).count();
         self.is_confirmed |= 2 * votes > self.given().count();
         self.forget_former_nodes();
-        for (node, address) in &self.announced {
+        for address in self.announced.values() {
             let detours = self.answers().flat_map(|it| &it.2.detours);
-            let reported = BTreeSet::from_iter(detours.filter(|it| it.0 == *node).cloned());
+            let detours = detours.filter(|(node, _)| self.announced.get(node) == Some(address));
+            let reported = BTreeSet::from_iter(detours.cloned());
             let new = || Contact {
                 probe: Probe::Due(now),
                 ..Contact::default()

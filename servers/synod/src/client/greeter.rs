@@ -78,7 +78,15 @@ impl Greeter {
         let response = self
             .runtime
             .timeout_io(FOUNDING + HANDSHAKE, framed.exchange(&request));
-        response.await.map_err(|error| unexpected(Err(error)))
+        let explain = |error| {
+            format!(
+                "{}; releases up to 0.1.4 have no `init`",
+                unexpected(Err(error))
+            )
+        };
+        response
+            .await
+            .map_err(|error| io::Error::other(explain(error)))
     }
 
     /// Asks for the roster, or else for the parts that an earlier release knows. Such a server closes

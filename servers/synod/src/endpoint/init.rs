@@ -13,6 +13,7 @@ use synod_core::Clock as _;
 use synod_node::stream::{BoxStream, Incoming, Network};
 
 use super::listener::HANDSHAKE;
+use super::operations::EXISTS;
 use crate::cause::{Cause, Wording};
 use crate::cluster::Cluster;
 use crate::membership::{Arrival, Lifecycle};
@@ -25,9 +26,6 @@ const CONNECTIONS: usize = 32;
 
 /// The time between two looks at the progress of a founding, and after a failure to accept.
 const PAUSE: Duration = Duration::from_millis(20);
-
-/// The refusal of a command to found by a node that has a cluster.
-pub(super) const EXISTS: &str = "the cluster exists already";
 
 /// The end of a node's wait, with whether its log may start.
 type Arrived = Shared<Receiver<bool>>;
@@ -132,6 +130,9 @@ impl InitPort<'_> {
                 is_over.then(|| Response::Unfinished(self.reason(&lifecycle)))?
             }
             Some(Arrival::Wait(Cause::Awaits(_))) => Response::Unfinished(self.reason(&lifecycle)),
+            Some(Arrival::Wait(Cause::NameTaken | Cause::NotAdded(_))) => {
+                refuse(format!("{EXISTS}: {}", self.reason(&lifecycle)))
+            }
             Some(Arrival::Wait(_)) => refuse(self.reason(&lifecycle)),
         };
         lifecycle.withdraw_order();

@@ -22,6 +22,9 @@ use crate::wire::{ATTEMPT, Operation, Response, SLOW_SYNCS};
 /// The time in which a ready node applies the commands that were acknowledged before the question.
 const READY: Duration = Duration::from_secs(1);
 
+/// The refusal of a command to found by a node that has a cluster.
+pub(super) const EXISTS: &str = "the cluster exists already";
+
 /// A response, or the reason for a final refusal.
 type Outcome = Result<Response, Box<dyn std::error::Error + Send + Sync>>;
 
@@ -168,7 +171,7 @@ impl Operations {
                     Ok(None) | Err(_) => Response::Unfinished("the comparison is under way".into()),
                 })
             }
-            Operation::Init(_) => Err(super::init::EXISTS.into()),
+            Operation::Init(_) => Err(EXISTS.into()),
             Operation::Backup(_) => Err("a backup needs a connection of its own".into()),
         }
     }

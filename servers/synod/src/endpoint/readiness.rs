@@ -43,6 +43,8 @@ pub(crate) enum Unready {
     Succeeding,
     #[error("no leader has confirmed that it has caught up")]
     Unconfirmed,
+    #[error("no leader has confirmed that it has caught up: it is a witness, and no replica leads")]
+    Witness,
     #[error("its state differs from that of the majority; see `synod-ctl verify --help`")]
     Diverged,
     #[error("it waits for the state of a peer, because {LACKS_DATABASE}")]
@@ -160,6 +162,7 @@ impl Readiness {
             }
             Err(ReadError::Refused(Refusal::StorageGone)) => Err(Unready::Gone),
             Err(ReadError::Stopped) => Err(Unready::Stopped),
+            Err(_) if self.engine.lock().comparisons.is_witness => Err(Unready::Witness),
             Err(_) => Err(Unready::Unconfirmed),
         }
     }

@@ -220,7 +220,13 @@ async fn nodes_whose_directories_are_all_gone_acknowledge_nothing_and_give_a_bac
 /// Copies the data directory of a node aside, and deletes it, as `mv` does between file systems.
 async fn move_far(site: &Site, id: u64) -> PathBuf {
     let aside = site.data(id).with_extension("aside");
-    copy(&site.data(id), &aside);
+    fs::create_dir(&aside).unwrap();
+    for file in fs::read_dir(site.data(id)).unwrap().map(Result::unwrap) {
+        // The running node may rename a temporary file meanwhile.
+        if let Err(error) = fs::copy(file.path(), aside.join(file.file_name())) {
+            assert_eq!(error.kind(), std::io::ErrorKind::NotFound);
+        }
+    }
     // The removal fails if the running node creates a file meanwhile.
     eventually(async || fs::remove_dir_all(site.data(id)).is_ok()).await;
     aside
@@ -243,7 +249,11 @@ async fn a_backup_has_the_writes_that_a_returned_copy_lacks_although_a_snapshot_
         for server in &servers {
             // The file of the snapshot cannot be created.
             tokio::select! {
-                taken = server.node().snapshot() => panic!("{taken:?}"),
+                taken = server.node().snapshot() => {
+                    // The node has noticed the loss already.
+                    let error = taken.unwrap_err().to_string();
+                    assert!(error.contains("deleted or replaced"), "{error}");
+                }
                 () = eventually(async || server.node().metrics().disk_damaged == 1) => {}
             }
         }

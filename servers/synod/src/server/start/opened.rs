@@ -130,6 +130,12 @@ impl Opened {
             builders = ignored_settings::for_database(&settings, builders);
         }
         let marker = restored.snapshot.as_ref().filter(|it| it.size == 0);
+        // A witness cannot export a state for a replica that needs one.
+        if marker.is_some() && settings.is_witness && engine.is_transactional() {
+            let why = "the database of this node is its snapshot; start the witness on an empty \
+                       directory and an empty database, and replace this node";
+            return Err(StartError::setting("witness", why));
+        }
         if marker.is_some_and(|it| it.index() > engine.applied()) {
             engine.shared.database.note_loss();
             // The node must propose the repair of its database.

@@ -333,6 +333,31 @@ async fn a_node_without_peers_and_one_with_a_witness_store_whole_snapshots() {
         })
         .await;
         assert!(disks.iter().any(|disk| disk.count("snapshot") > 0));
+
+        if size == 3 {
+            let admin = cluster.client().build_admin().unwrap();
+            let refusal = admin.transfer(3).await.unwrap_err().to_string();
+            assert!(refusal.contains("choose a replica"), "{refusal}");
+            servers[2].shutdown().await.unwrap();
+            start(cluster.node(3).witness(true), &disks[2]).await;
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_witness_needs_raft_and_a_whole_snapshot() {
+    let marked = Marked::new(Protocol::Raft).await;
+    marked.servers[2].shutdown().await.unwrap();
+    for (protocol, why) in [
+        (Protocol::Zab, "needs Raft"),
+        (Protocol::Raft, "is its snapshot"),
+    ] {
+        let node = marked.cluster.node(3).protocol(protocol).witness(true);
+        let error = node
+            .start_durable(marked.disks[2].open())
+            .await
+            .unwrap_err();
+        assert!(error.to_string().contains(why), "{error}");
     }
 }
 
