@@ -102,11 +102,19 @@ impl Diagram {
     /// Returns the diagram as a self-contained SVG image without scripts. It supports light and
     /// dark mode, and highlights the element under the pointer.
     pub fn to_svg(&self) -> String {
-        let draw = |f: &mut fmt::Formatter<'_>| match &self.subject {
-            Subject::Shares(shares) => shares.draw(&self.names, f),
-            Subject::Flows(flows) => flows.draw(&self.names, f),
-        };
-        fmt::from_fn(draw).to_string()
+        Svg(self).to_string()
+    }
+}
+
+/// A diagram that is displayed as a picture.
+struct Svg<'a>(&'a Diagram);
+
+impl fmt::Display for Svg<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.0.subject {
+            Subject::Shares(shares) => shares.draw(&self.0.names, f),
+            Subject::Flows(flows) => flows.draw(&self.0.names, f),
+        }
     }
 }
 
