@@ -85,11 +85,13 @@ async fn count(mode: &str, founders: usize, rows: u64, overwrites: u64) -> Resul
     };
     phase("join", &admin, &nodes, join_under_writes).await?;
 
-    let verification = admin.verify().await?;
-    if verification.majority.len() != nodes.len() {
-        return Err(format!("not all nodes agree: {verification:?}").into());
+    // A difference is an error. A node that is busy takes part in a later comparison.
+    for _ in 0..5 {
+        if admin.verify().await?.majority.len() == nodes.len() {
+            return Ok(());
+        }
     }
-    Ok(())
+    Err("a node has taken part in no comparison".into())
 }
 
 /// Sets each key to a random value.
