@@ -9,7 +9,7 @@ use core::time::Duration;
 
 use synod_core::machine::LoadId;
 use synod_core::replicated_log::LogLoaded;
-use synod_core::{Chunks, Instant, LogIndex, Status};
+use synod_core::{Chunks, Instant, LogIndex, Role, Status};
 
 /// The time within which a peer repeats its request for a snapshot.
 const FRESH: Duration = Duration::from_secs(10);
@@ -47,7 +47,8 @@ impl Markers {
         let has_peers = status.voters.len() + status.learners.len() > 1;
         self.is_alone =
             status.voters == [status.node] && !has_peers && status.snapshot > LogIndex::START;
-        has_peers.then_some(bytes)
+        // A former replica that is now a witness must keep a snapshot that it can send.
+        (has_peers && status.role != Role::Witness).then_some(bytes)
     }
 
     /// Returns whether each marker ends in a whole snapshot, as with a witness.

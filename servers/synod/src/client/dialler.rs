@@ -326,20 +326,21 @@ impl Dialler {
                     .ok_or(())
             })
         }));
-        let by_ip = async { Some(by_ip.await.ok()?.0) }.boxed();
-        match timeout(&self.runtime, HEAD_START, &mut by_name).await {
-            Ok(Ok(greeted)) if nodes.contains(&greeted.1.node) => Ok(greeted),
-            // The server may be down, and its IP address silent for this client.
-            Ok(other) => {
-                let found = timeout(&self.runtime, HEAD_START, by_ip).await;
-                found.ok().flatten().map_or(other, Ok)
-            }
-            Err(_) => match select(by_name, by_ip).await {
-                Either::Left((greeted, _)) => greeted,
-                Either::Right((Some(greeted), _)) => Ok(greeted),
-                Either::Right((None, by_name)) => by_name.await,
+        let mut by_ip = async { Some(by_ip.await.ok()?.0) }.boxed();
+        let named = match timeout(&self.runtime, HEAD_START, &mut by_name).await {
+            Ok(named) => named,
+            Err(_) => match select(by_name, &mut by_ip).await {
+                Either::Left((named, _)) => named,
+                Either::Right((Some(greeted), _)) => return Ok(greeted),
+                Either::Right((None, by_name)) => return by_name.await,
             },
+        };
+        if matches!(&named, Ok((_, answer)) if nodes.contains(&answer.node)) {
+            return named;
         }
+        // The server may be down, and its IP address silent for this client.
+        let found = timeout(&self.runtime, HEAD_START, by_ip).await;
+        found.ok().flatten().map_or(named, Ok)
     }
 
     /// Looks a name up, once at a time. A slow resolver delays only the first connection.

@@ -91,6 +91,19 @@ impl Founding {
         if own.waits_with == [NO_FOUNDER] {
             return Arrival::Wait(Cause::ToldToJoin);
         }
+        // The cluster may have grown beyond the list, and its other nodes may reach only some of the
+        // listed ones.
+        if own.is_listed_founder() && answers.values().chain([own]).any(|it| it.sees_cluster) {
+            let text =
+                "is empty, and a peer has a cluster: it looks for that among the listed nodes";
+            // An operator's command must fail, and not wait until that peer falls silent.
+            let cause = if self.is_ordered {
+                Cause::Other
+            } else {
+                Cause::Awaits
+            };
+            return Arrival::Wait(cause(text.into()));
+        }
         match all_waiting(own, listed, answers) {
             Ok(_) if own.waits_for_init() && !self.is_ordered => Arrival::Wait(AWAITS_INIT.into()),
             Ok(_)
@@ -140,21 +153,6 @@ fn all_waiting(
         return mistake("this node is not among the founders");
     }
     let mut candidates = vec![own.own.node];
-    // The cluster may have grown beyond the list, and its other nodes may reach only some of the listed ones.
-    if answers
-        .values()
-        .chain([own])
-        .any(|announcement| announcement.sees_cluster)
-    {
-        let text = "is empty, and a peer has a cluster: it looks for that among the listed nodes";
-        // An operator's command must fail, and not wait until that peer falls silent.
-        let cause = if own.waits_for_init() {
-            Cause::Other
-        } else {
-            Cause::Awaits
-        };
-        return Err(cause(text.into()));
-    }
     for (name, address) in listed
         .iter()
         .filter(|(name, _)| own.own.name.as_ref() != Some(name) && founders.contains(name))

@@ -336,25 +336,27 @@ async fn a_node_without_peers_and_one_with_a_witness_store_whole_snapshots() {
 
         if size == 3 {
             let admin = cluster.client().build_admin().unwrap();
-            let refusal = admin.transfer(3).await.unwrap_err().to_string();
-            assert!(refusal.contains("choose a replica"), "{refusal}");
+            let admin = admin.with_timeout(Duration::ZERO);
+            let is_final = |it: synod::AdminError| it.to_string().contains("choose a replica");
+            eventually(async || admin.transfer(3).await.is_err_and(is_final)).await;
             servers[2].shutdown().await.unwrap();
-            start(cluster.node(3).witness(true), &disks[2]).await;
+            let witness = start(cluster.node(3).witness(true), &disks[2]).await;
+            witness.ready(PATIENCE).await.unwrap();
         }
     }
 }
 
 #[tokio::test]
 async fn a_witness_needs_raft_and_a_whole_snapshot() {
-    let marked = Marked::new(Protocol::Raft).await;
-    marked.servers[2].shutdown().await.unwrap();
+    let marked = Marked::found(MemoryCluster::new(2), Protocol::Raft, 100).await;
+    marked.servers[1].shutdown().await.unwrap();
     for (protocol, why) in [
         (Protocol::Zab, "needs Raft"),
         (Protocol::Raft, "is its snapshot"),
     ] {
-        let node = marked.cluster.node(3).protocol(protocol).witness(true);
+        let node = marked.cluster.node(2).protocol(protocol).witness(true);
         let error = node
-            .start_durable(marked.disks[2].open())
+            .start_durable(marked.disks[1].open())
             .await
             .unwrap_err();
         assert!(error.to_string().contains(why), "{error}");
