@@ -34,9 +34,8 @@ class Step:
     output: str = ""
 
 
-def steps(name: str) -> list[Step]:
-    page = (FOLDER / name).read_text()
-    found = [Step(PREPARATIONS[name])] if name in PREPARATIONS else []
+def steps(page: str) -> list[Step]:
+    found: list[Step] = []
     for _, language, text in re.findall(r"^( *)```(\w+)\n(.*?)^\1```", page, re.MULTILINE | re.DOTALL):
         if language == "text":
             found[-1].output = text
@@ -77,7 +76,11 @@ def run(script: str, programs: Path, work: Path) -> bool:
 
 
 def main(programs: str) -> int:
-    typed = [(page, step) for page in PAGES for step in steps(page)]
+    typed: list[tuple[str, Step]] = []
+    for page in PAGES:
+        if page in PREPARATIONS:
+            typed.append((page, Step(PREPARATIONS[page])))
+        typed += [(page, step) for step in steps((FOLDER / page).read_text())]
     script = "".join(f"{{\n{step.commands}}} >{number}.out 2>&1\n" for number, (_, step) in enumerate(typed))
     with ExitStack() as stack:
         work = Path(stack.enter_context(tempfile.TemporaryDirectory()))
