@@ -204,6 +204,15 @@ impl Cluster {
         self.lives.get(&node).is_some_and(|life| !life.is_paused)
     }
 
+    pub(crate) fn running(&self) -> Vec<NodeId> {
+        let nodes = self.layout.nodes().into_iter();
+        nodes.filter(|node| self.runs(*node)).collect()
+    }
+
+    pub(crate) fn process_id(&self, node: NodeId) -> Option<u32> {
+        self.lives.get(&node).map(|life| life.process.0.id())
+    }
+
     /// Returns the number of bytes that a running node has read from files.
     pub(crate) fn bytes_read(&self, node: NodeId) -> usize {
         let io =

@@ -8,7 +8,7 @@ use libtest_mimic::Completion;
 use crate::measure::{self, Interruption};
 use crate::operator::{self, MACHINES};
 use crate::trial::{Place, Settings};
-use crate::{machine, pods, upgrade};
+use crate::{machine, pods, soak, upgrade};
 
 const USAGE: &str = "\
 cargo test -p synod-kv --test processes -- COMMAND
@@ -16,6 +16,7 @@ cargo test -p synod-kv --test processes -- COMMAND
   --upgrade PROGRAM   upgrade a cluster of the released program under load
   --record PROGRAM    record the released program in tests/released
   --empty-volumes N   empty the volumes of N StatefulSets at seeded times
+  --soak tables|memory|keeper MINUTES
   --measure baseline|hung-leader|transfer|graceful-stop ROUNDS
   --measure sync-stalls SECONDS";
 
@@ -26,8 +27,9 @@ pub(crate) fn run(words: &[&str], settings: Settings) -> Option<Result<(), Strin
         ["--empty-volumes", count] => empty_volumes(count, settings),
         ["--record", program] => with_released(program, settings, upgrade::record::run),
         ["--measure", what, count] => measure(what, count, settings),
+        ["--soak", subject, minutes] => soak::command(subject, minutes, settings),
         [
-            "--upgrade" | "--empty-volumes" | "--record" | "--measure",
+            "--soak" | "--upgrade" | "--empty-volumes" | "--record" | "--measure",
             ..,
         ] => Err(USAGE.into()),
         _ => return None,

@@ -112,33 +112,34 @@ impl Faults {
         cluster: &mut Cluster,
         shared: &Shared,
     ) -> Result<(), String> {
-        let nodes = cluster.layout.nodes();
-        let pick = |salt: u64, among: &[NodeId]| {
-            let place = mix(step.draw, salt) % among.len().max(1) as u64;
-            among.get(usize::try_from(place).unwrap()).copied()
-        };
-        let up: Vec<NodeId> = nodes.iter().copied().filter(|n| cluster.runs(*n)).collect();
+        let up = cluster.running();
         let leader = shared.views.leads().map(|(leader, _)| leader);
         let leader = leader.filter(|leader| up.contains(leader));
         let node = match step.kind {
-            Kind::KillLeader
-            | Kind::PauseLeader
-            | Kind::IsolateLeader
-            | Kind::KillIsolated
-            | Kind::DeafLeader
-            | Kind::MuteLeader
-            | Kind::DropLeader => leader,
+            kind if kind.is_for_leader() => leader,
             // There is little traffic between followers, so only the links of the leader are
             // delayed.
-            Kind::Delay | Kind::Trickle => leader.or_else(|| pick(1, &up)),
-            _ => pick(1, &up),
+            Kind::Delay | Kind::Trickle => leader.or_else(|| step.pick(1, &up)),
+            _ => step.pick(1, &up),
         };
         let Some(node) = node else {
             self.tell(shared, format!("{:?}: nobody to do it to", step.kind));
             return Ok(());
         };
+        self.begin_on(node, step, cluster, shared)
+    }
+
+    /// Starts a fault on a running node.
+    pub(crate) fn begin_on(
+        &mut self,
+        node: NodeId,
+        step: &Step,
+        cluster: &mut Cluster,
+        shared: &Shared,
+    ) -> Result<(), String> {
+        let nodes = cluster.layout.nodes();
         let others: Vec<NodeId> = nodes.iter().copied().filter(|n| *n != node).collect();
-        let other = pick(2, &others).unwrap_or(node);
+        let other = step.pick(2, &others).unwrap_or(node);
         let pair = vec![(node, other), (other, node)];
         let outgoing = Vec::from_iter(others.iter().map(|other| (node, *other)));
         let incoming = Vec::from_iter(others.iter().map(|other| (*other, node)));
@@ -156,6 +157,7 @@ impl Faults {
                 Undo::Restart(vec![node])
             }
             Kind::KillAll => {
+                let up = cluster.running();
                 for node in &up {
                     self.kill(*node, cluster, shared)?;
                 }

@@ -14,6 +14,7 @@
 //! | `syncs` | the check of acknowledgements after a failed sync |
 //! | `planted_bugs` | trials that must detect a planted bug |
 //! | `demo`, `disaster`, `limits`, `names`, `pods`, `replace`, `slow`, `snapshots`, `storages`, `tls`, `upgrade`, `witness` | trials with a schedule of their own |
+//! | `soak` | runs of any length, which Porcupine judges |
 //! | `operator` | the steps that such trials share |
 //! | `commands`, `measure` | commands that are not tests |
 #![allow(clippy::unwrap_used, reason = "tests fail loudly")]
@@ -40,6 +41,7 @@ mod schedule;
 mod signals;
 mod slow;
 mod snapshots;
+mod soak;
 mod storages;
 mod syncs;
 mod tls;
@@ -288,6 +290,9 @@ fn main() -> ExitCode {
             None => Err("no such trial".into()),
         });
     }
+    if words.first().is_some_and(|first| first == "serve") {
+        return exit_code(soak::serve(&words));
+    }
     std::thread::spawn(until_interrupted);
     let words: Vec<&str> = words.iter().map(String::as_str).collect();
     if let Some(done) = commands::run(&words, settings) {
@@ -336,6 +341,7 @@ fn trials(settings: Settings) -> Vec<Trial> {
     ];
     // The longest trial starts first.
     pods::trials(settings)
+        .chain(soak::trials(settings))
         .chain(usual)
         .chain([zab])
         .chain(own)
@@ -353,7 +359,7 @@ fn trials(settings: Settings) -> Vec<Trial> {
         })
         .map(|trial| {
             ignored(
-                "runs a cluster under faults; these trials take 4 minutes",
+                "runs a cluster under faults; these trials take 5 minutes",
                 trial,
             )
         })

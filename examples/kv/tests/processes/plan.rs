@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use synod_core::machine::Rng;
+use synod_core::NodeId;
+use synod_core::machine::{Rng, mix};
 
 use crate::proxy::Shot;
 
@@ -58,6 +59,19 @@ impl Kind {
         matches!(self, Self::KillAtSync | Self::FailSync | Self::FailOnlySync)
     }
 
+    pub(crate) const fn is_for_leader(self) -> bool {
+        matches!(
+            self,
+            Self::KillLeader
+                | Self::PauseLeader
+                | Self::IsolateLeader
+                | Self::KillIsolated
+                | Self::DeafLeader
+                | Self::MuteLeader
+                | Self::DropLeader
+        )
+    }
+
     /// Returns the range of its duration, in milliseconds. An election takes at most 600 ms and the
     /// time for its votes.
     const fn hold(self) -> (u64, u64) {
@@ -89,6 +103,14 @@ pub(crate) struct Step {
     pub(crate) until: Duration,
     /// A random number that determines the nodes and the extent.
     pub(crate) draw: u64,
+}
+
+impl Step {
+    /// Chooses a node. Each `salt` gives an independent choice.
+    pub(crate) fn pick(&self, salt: u64, among: &[NodeId]) -> Option<NodeId> {
+        let place = mix(self.draw, salt) % among.len().max(1) as u64;
+        among.get(usize::try_from(place).unwrap()).copied()
+    }
 }
 
 /// Generates faults of these kinds for the duration of the load. All kinds are equally frequent, in
