@@ -163,6 +163,11 @@ impl Proxies {
         *way.shot.lock().unwrap() = Some(shot);
     }
 
+    /// Returns whether each two nodes have a connection through a proxy.
+    pub(crate) fn link_all(&self) -> bool {
+        self.ways.values().all(|way| way.mode.receiver_count() > 0)
+    }
+
     /// Ends all faults.
     pub(crate) fn heal(&self) {
         for way in self.ways.values() {

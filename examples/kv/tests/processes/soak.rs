@@ -23,6 +23,7 @@ use std::path::Path;
 
 use futures::{StreamExt as _, TryFutureExt as _};
 use libtest_mimic::Trial;
+use tokio::time::sleep;
 
 use crate::cluster::{Cluster, Layout};
 use crate::proxy::Proxies;
@@ -31,16 +32,12 @@ use crate::{machine, operator};
 pub(crate) use node::serve;
 use registers::Windows;
 use rounds::Rounds;
-use run::{Bug, Result, Run, Soak, Subject};
+use run::{Bug, ENDURANCE, Result, Run, Soak, Subject};
 
 /// Each planted bug with the name of its test, and the texts that the failure must contain.
 const PLANTED: [(Bug, &str, &[&str]); 7] = [
     (Bug::StaleReads, "stale_reads", &["Porcupine says Illegal"]),
-    (
-        Bug::ReadUnconfirmed,
-        "a_deposed_leader_that_answers",
-        &["Porcupine says Illegal"],
-    ),
+    (Bug::LostWrite, "a_lost_write", &["Porcupine says Illegal"]),
     (
         Bug::AppliedTwice,
         "a_command_applied_twice",
@@ -100,7 +97,7 @@ pub(crate) fn trials(settings: Settings) -> impl Iterator<Item = Trial> {
     let planted = PLANTED.map(|(bug, name, evidence)| {
         let steps = async move |settings, dir: &Path| {
             // Only a leak is judged at the end. The other bugs end the run when they show.
-            let seconds = if bug == Bug::Leak { 6 } else { 300 };
+            let seconds = if bug == Bug::Leak { 8 } else { 300 };
             let mut soak = Soak::new(Subject::Memory, seconds, settings);
             soak.bug = Some(bug);
             match play(soak, dir).await {
@@ -110,7 +107,11 @@ pub(crate) fn trials(settings: Settings) -> impl Iterator<Item = Trial> {
         };
         operator::named(&format!("a_soak_finds_{name}"), settings.on("raft"), steps)
     });
-    sound.into_iter().chain(planted)
+    let curves = Trial::test("a_soak_tells_a_slow_leak_from_cycles", || {
+        growth::a_slow_leak_shows_under_cycles_that_pass();
+        Ok(())
+    });
+    sound.into_iter().chain(planted).chain([curves])
 }
 
 async fn play(soak: Soak, dir: &Path) -> Result<(), String> {
@@ -126,22 +127,23 @@ async fn play(soak: Soak, dir: &Path) -> Result<(), String> {
 
     let outcome = tokio::select! {
         outcome = under_load(&run, &mut rounds, &windows) => outcome,
+        () = sleep(soak.length + 5 * ENDURANCE) => Err("the run hangs".into()),
         () = page::refresh(&run) => unreachable!("the page is refreshed forever"),
         () = trial::interrupted() => Err("interrupted".into()),
     };
     let stopped = rounds.stop();
-    let outcome = outcome
-        .and(stopped)
-        .and_then(|()| growth::check(&run.record.borrow()));
+    let outcome = outcome.and(stopped).and_then(|()| growth::check(&run));
     let verdict = match &outcome {
-        Ok(()) => "Passed: Porcupine accepts each window, our own checks hold, the replicas agree, and no curve keeps rising.".into(),
+        Ok(curves) => format!(
+            "Passed: Porcupine accepts each window, our own checks hold, and the replicas agree. {curves}"
+        ),
         Err(why) => format!("Failed: {why}"),
     };
     let summary = page::write(&run, &verdict);
     if outcome.is_err() {
         windows.keep();
         return Err(format!(
-            "{summary}\nthe same faults again: SYNOD_PROTOCOL={protocol} SYNOD_SEED={seed}"
+            "{summary}\nto try again, run the same command with SYNOD_PROTOCOL={protocol} SYNOD_SEED={seed}"
         ));
     }
     machine::print_line(&summary);

@@ -10,53 +10,51 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use super::run::{CLIENTS, Record, Result, Run, ensure};
+use super::run::{Bug, CLIENTS, Result, Run, ensure};
 
 /// The number of samples in a long run.
-const SAMPLES: u32 = 720;
-
-/// The seconds that a quarter needs to contain a whole cycle of the log and the tables.
-const CYCLE: f64 = 290.0;
+const SAMPLES: u32 = 3600;
 
 pub(super) struct Measure {
     pub(super) name: &'static str,
     pub(super) unit: &'static str,
-    /// The rise from one quarter to the next that counts as noise.
+    /// The rise from the second quarter to the last that counts as noise.
     noise: f64,
-    /// The further rise for each second of a quarter that is shorter than a [`CYCLE`].
-    filling: f64,
+    /// The seconds of the shortest stretch that is judged. For memory and disk, each quarter must
+    /// contain a whole cycle of the log and the tables.
+    shortest: f64,
 }
 
 pub(super) const MEASURES: [Measure; 5] = [
     Measure {
         name: "memory",
         unit: "resident MB",
-        noise: 2.0,
-        filling: 3.0,
+        noise: 8.0,
+        shortest: 1150.0,
     },
     Measure {
         name: "disk",
         unit: "MB",
-        noise: 2.0,
-        filling: 3.0,
+        noise: 17.0,
+        shortest: 1150.0,
     },
     Measure {
         name: "files",
         unit: "open files and sockets",
-        noise: 1.0,
-        filling: 3.0,
+        noise: 6.0,
+        shortest: 240.0,
     },
     Measure {
         name: "threads",
         unit: "number",
-        noise: 0.0,
-        filling: 3.0,
+        noise: 3.0,
+        shortest: 240.0,
     },
     Measure {
         name: "latency",
         unit: "median ms of each node's reads, and of the clients' writes",
-        noise: 2.0,
-        filling: 100.0,
+        noise: 20.0,
+        shortest: 240.0,
     },
 ];
 
@@ -82,7 +80,7 @@ pub(super) async fn sample(run: &Run) {
             let mut times = latencies.remove(&node).unwrap_or_default();
             times.sort();
             let values = [
-                field("VmRSS:").map(|kib| kib * 1024e-6),
+                field("VmRSS:").map(|kib| (kib + field("VmSwap:").unwrap_or(0.0)) * 1024e-6),
                 size(&run.layout.data(node)).map(|bytes| bytes as f64 / 1e6),
                 files.map(|files| files.count() as f64),
                 field("Threads:"),
@@ -115,15 +113,20 @@ fn size(path: &Path) -> Option<u64> {
     }
 }
 
-pub(super) fn check(record: &Record) -> Result {
+/// Fails if a curve keeps rising. Otherwise says what was judged.
+pub(super) fn check(run: &Run) -> Result<String> {
+    let record = run.record.borrow();
     let mut rising = Vec::new();
-    for measure in &MEASURES {
-        for (process, curve) in &record.curves[measure.name] {
-            for (start, _) in &record.stretches {
-                if let Some(floors) = measure.rise(
-                    &curve[curve.partition_point(|(time, _)| time < start)..],
-                    *process,
-                ) {
+    let mut verdicts = Vec::new();
+    for (start, _) in &record.stretches {
+        let is_long = |it: &&Measure| run.now() - start >= it.shortest || run.has(Bug::Leak);
+        let measures = MEASURES.iter().filter(is_long);
+        for measure in measures.clone() {
+            for (process, curve) in &record.curves[measure.name] {
+                let stretch = curve.iter().filter(|(time, _)| time >= start);
+                if let Some(floors) =
+                    measure.rise(&Vec::from_iter(stretch.map(|(_, value)| *value)))
+                {
                     rising.push(format!(
                         "{} of {} from {start:.0} s: {floors:.1?}",
                         measure.name,
@@ -132,35 +135,49 @@ pub(super) fn check(record: &Record) -> Result {
                 }
             }
         }
+        let names = Vec::from_iter(measures.map(|measure| measure.name)).join(", ");
+        if !names.is_empty() {
+            verdicts.push(format!(
+                "From minute {:.0}, none of these keeps rising: {names}.",
+                start / 60.0
+            ));
+        }
     }
     ensure!(
         rising.is_empty(),
         "curves keep rising: {}",
         rising.join("; ")
     );
-    Ok(())
+    Ok(match verdicts.is_empty() {
+        true => "The run is too short to judge its curves.".into(),
+        false => verdicts.join(" "),
+    })
 }
 
 impl Measure {
-    /// Returns the lowest value in each quarter of a curve, if each exceeds the one before.
-    fn rise(&self, curve: &[(f64, f64)], process: u64) -> Option<[f64; 4]> {
-        let quarter = (curve.get(3..)?.last()?.0 - curve[0].0) / 4.0;
-        let allowed = match quarter < CYCLE {
-            // The clients of a short run may share their process with other trials.
-            true if process == CLIENTS.0 => return None,
-            true => self.noise + self.filling * quarter,
-            false => self.noise,
-        };
+    /// Returns the lowest value in each quarter, if these keep rising. The size of the first step
+    /// does not count, because a process may have just started.
+    fn rise(&self, values: &[f64]) -> Option<[f64; 4]> {
         let floors = [0, 1, 2, 3].map(|part| {
-            let samples = &curve[curve.len() * part / 4..curve.len() * (part + 1) / 4];
-            samples
-                .iter()
-                .map(|(_, value)| *value)
-                .fold(f64::MAX, f64::min)
+            let quarter = &values[values.len() * part / 4..values.len() * (part + 1) / 4];
+            quarter.iter().copied().fold(f64::MAX, f64::min)
         });
-        floors
-            .is_sorted_by(|before, after| after - before > allowed)
-            .then_some(floors)
+        let always_rises = floors.is_sorted_by(|before, after| before < after);
+        (always_rises && floors[3] - floors[1] > self.noise).then_some(floors)
+    }
+}
+
+pub(super) fn a_slow_leak_shows_under_cycles_that_pass() {
+    for measure in &MEASURES {
+        let rises = |trend: fn(f64) -> f64| {
+            let value = |time: f64| (time % 100.0 + trend(time)) * measure.noise;
+            measure
+                .rise(&Vec::from_iter((0..800).map(f64::from).map(value)))
+                .is_some()
+        };
+        assert!(rises(|time| time / 300.0), "a slow leak");
+        assert!(!rises(|_| 0.0), "only cycles");
+        assert!(!rises(|time| time.min(350.0)), "a cache that fills");
     }
 }
 

@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures::FutureExt as _;
 use futures::future::{join_all, try_join_all};
 use synod_core::NodeId;
-use zookeeper_client::{Acls, Client, CreateMode, Error};
+use zookeeper_client::{Acls, Client, CreateMode, Error, Stat};
 
 use super::node::Register;
 use super::registers::{Registers, Windows, Written};
@@ -59,6 +59,11 @@ const fn is_lost(error: &Error) -> bool {
     )
 }
 
+async fn latest(client: &Client, path: &str) -> Result<(Vec<u8>, Stat), Error> {
+    client.sync("/").await?;
+    client.get_data(path).await
+}
+
 /// A register is a znode. Its first write creates it, with version 0.
 impl Registers for Client {
     async fn write(&self, key: &str, value: u64) -> Result<Written> {
@@ -80,11 +85,7 @@ impl Registers for Client {
     }
 
     async fn read(&self, key: &str) -> Result<Option<Register>> {
-        let read = async {
-            self.sync("/").await?;
-            self.get_data(key).await
-        };
-        match read.await {
+        match latest(self, key).await {
             Ok((data, stat)) => Ok(Some(Register {
                 writes: u64::try_from(stat.version)? + 1,
                 value: u64::from_le_bytes(data[..].try_into()?),
@@ -106,7 +107,7 @@ impl Registers for Client {
 async fn writes(run: &Run, windows: &Windows<'_>) -> Result {
     let client = connect(run).await?;
     while !client.state().is_terminated() {
-        try_join_all((0..4).map(|_| windows.write(&client))).await?;
+        try_join_all((0..4).map(|_| windows.write(&client, "writes"))).await?;
         run.pause(100).await;
     }
     Err("the session of the writer has expired".into())
@@ -152,7 +153,7 @@ async fn visitors(run: &Run, windows: &Windows<'_>) -> Result {
             id - oldest < 200,
             "the znode of visitor {oldest} outlives its session"
         );
-        windows.write(&client).await?;
+        windows.write(&client, "writes of visitors").await?;
         run.count("clients that came and went", 1);
     }
 }
@@ -163,8 +164,7 @@ async fn ordered(run: &Run) -> Result {
     let client = connect(run).await?;
     let mut possible = 0..=0;
     loop {
-        retry(|| client.sync("/")).await?;
-        let first = retry(|| client.get_data("/ordered")).await?.1.version;
+        let first = retry(|| latest(&client, "/ordered")).await?.1.version;
         ensure!(
             possible.contains(&first),
             "not exactly once: version {first}, not {possible:?}"

@@ -76,7 +76,9 @@ impl Register {
     fn write(&mut self, key: &str, value: u64) -> u64 {
         let repeats = SETUP.bug == Some(Bug::AppliedTwice) && key == ORDERED && value == 10;
         self.writes += 1 + u64::from(repeats);
-        self.value = value;
+        if SETUP.bug != Some(Bug::LostWrite) || !value.is_multiple_of(3) {
+            self.value = value;
+        }
         self.writes
     }
 }
@@ -259,9 +261,6 @@ fn builder(options: &Options<'_>, data: &Path) -> Result<ServerBuilder> {
 fn with_reads(builder: ServerBuilder, protocol: &str) -> ServerBuilder {
     let [lease, drift] = [250, 25].map(Duration::from_millis);
     match protocol {
-        "raft" if SETUP.bug == Some(Bug::ReadUnconfirmed) => {
-            builder.raft(|raft| raft.danger_plant(synod_raft::planted::Bug::ReadUnconfirmed))
-        }
         "raft" if SETUP.has_leases => builder.raft(move |raft| raft.leader_lease(lease, drift)),
         "multi-paxos" if SETUP.has_leases => {
             builder.paxos(move |paxos| paxos.leader_lease(lease, drift))

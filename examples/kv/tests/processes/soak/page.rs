@@ -151,10 +151,13 @@ fn chart(measure: &Measure, record: &Record, end: f64, bottom: f64) -> Vec<Strin
         ));
     }
     for (process, curve) in curves.rev().filter(|(_, curve)| !curve.is_empty()) {
-        let points = curve.iter().map(|(time, value)| {
-            let y = bottom - (value / most).powf(power.recip()) * HEIGHT;
-            format!(" {:.0} {y:.0}", time / end * WIDTH)
-        });
+        let points = curve
+            .iter()
+            .step_by(curve.len().div_ceil(720))
+            .map(|(time, value)| {
+                let y = bottom - (value / most).powf(power.recip()) * HEIGHT;
+                format!(" {:.0} {y:.0}", time / end * WIDTH)
+            });
         parts.push(path(
             COLOURS[usize::try_from(*process).unwrap()],
             &format!("M{}", String::from_iter(points)),

@@ -2,7 +2,7 @@
 //!
 //! Each window of time has a register of its own. A history is linearizable if that of each register
 //! is (Herlihy and Wing, §3.1), so a window can be judged and forgotten without a pause of the load.
-//! Its last read comes after the next round of faults, and shows a write that those have lost.
+//! Its last read comes up to 30 s later, and shows a write that the faults since then have lost.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -87,8 +87,8 @@ impl<'a> Windows<'a> {
     }
 
     /// Writes once.
-    pub(super) async fn write(&self, client: &impl Registers) -> Result {
-        let answered = self.run.activity("writes");
+    pub(super) async fn write(&self, client: &impl Registers, activity: &'static str) -> Result {
+        let answered = self.run.activity(activity);
         let window = self.current().await;
         let value = self.run.unique();
         let since = self.run.start.elapsed();
@@ -151,9 +151,12 @@ impl<'a> Windows<'a> {
 
             let history = window.history.borrow().clone();
             let length = history.len() as u64;
-            let check = move || porcupine_rs::check_operations_info_timeout(&history, ENDURANCE);
-            let (verdict, details) = tokio::task::spawn_blocking(check).await?;
+            let check = move || porcupine_rs::check_operations_timeout(&history, ENDURANCE);
+            let verdict = tokio::task::spawn_blocking(check).await?;
             if verdict != CheckResult::Ok {
+                // This function would report a time-out as `Illegal`, so it only makes the picture.
+                let (_, details) =
+                    porcupine_rs::check_operations_info_timeout(&window.history.borrow(), WINDOW);
                 porcupine_rs::visualize_path(&details, &self.run.layout.dir.join("history.html"))?;
                 return Err(format!(
                     "Porcupine says {verdict:?} of {}; see history.html",

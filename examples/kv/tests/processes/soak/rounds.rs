@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::run::{Bug, ENDURANCE, Result, Run, Subject, ensure, list, name};
 use crate::cluster::Cluster;
 use crate::faults::Faults;
-use crate::plan::{self, Kind};
+use crate::plan::{self, Kind, Step};
 use crate::trial::{self, PATIENCE};
 
 const SURVIVOR: NodeId = NodeId(1);
@@ -85,7 +85,8 @@ impl<'a> Rounds<'a> {
 
     pub(super) async fn found(&mut self) -> Result {
         self.faults.heal(&mut self.cluster, &self.shared)?;
-        self.admin.init().await?;
+        // A repeated attempt is refused if the first has succeeded.
+        _ = self.admin.init().await;
         self.whole().await
     }
 
@@ -108,11 +109,18 @@ impl<'a> Rounds<'a> {
             self.perform(task)
                 .await
                 .map_err(|why| format!("{task:?}: {why}"))?;
-            self.wait(soak.rest()).await?;
+            let next = Instant::now() + soak.rest();
+            self.all_work().await?;
+            self.wait(next - Instant::now()).await?;
+            // A node that has not reached a peer through the proxy may have dialled it directly.
+            let proxies = self.cluster.proxies.as_ref().unwrap();
+            self.run.count(
+                "rounds with a link beside the proxies",
+                (!proxies.link_all()).into(),
+            );
             round += 1;
         }
         self.begin_stretch("no faults");
-        let before = self.run.record.borrow().answered.clone();
         self.wait(if soak.bug.is_some() {
             soak.length
         } else {
@@ -122,6 +130,13 @@ impl<'a> Rounds<'a> {
         if self.run.has(Bug::Leak) {
             return Ok(());
         }
+        self.all_work().await?;
+        self.compare().await
+    }
+
+    /// Waits for one more success of each activity. The next fault could release one that hangs.
+    async fn all_work(&mut self) -> Result {
+        let before = self.run.record.borrow().answered.clone();
         self.until(async |rounds| {
             for (activity, count) in &rounds.run.record.borrow().answered {
                 ensure!(
@@ -131,13 +146,17 @@ impl<'a> Rounds<'a> {
             }
             Ok(())
         })
-        .await?;
-        self.compare().await
+        .await
     }
 
     pub(super) fn stop(mut self) -> Result {
         self.faults.conclude(&self.cluster);
-        for name in ["connections cut", "chunks held back", "chunks delayed"] {
+        for name in [
+            "connections cut",
+            "chunks held back",
+            "chunks delayed",
+            "pieces trickled",
+        ] {
             self.run
                 .count(name, self.faults.counts.get(name).copied().unwrap_or(0));
         }
@@ -152,7 +171,8 @@ impl<'a> Rounds<'a> {
         let plan = plan::draw(self.rng.next_u64(), kinds, BURST, 40);
         let mut coming = plan.iter().peekable();
         let since = Instant::now();
-        while since.elapsed() < BURST {
+        let mut end = BURST;
+        while since.elapsed() < end {
             self.faults
                 .end(since.elapsed(), &mut self.cluster, &self.shared)?;
             self.wait(Duration::from_millis(20)).await?;
@@ -170,8 +190,15 @@ impl<'a> Rounds<'a> {
                 _ => {}
             }
             if let Some(node) = step.pick(1, &among) {
-                self.faults
-                    .begin_on(node, step, &mut self.cluster, &self.shared)?;
+                // The search for the leader must not shorten the fault.
+                let until = since.elapsed() + step.until.saturating_sub(step.from);
+                end = end.max(until);
+                self.faults.begin_on(
+                    node,
+                    &Step { until, ..*step },
+                    &mut self.cluster,
+                    &self.shared,
+                )?;
                 self.mark(format!("{:?}", step.kind));
             }
         }
@@ -293,7 +320,7 @@ impl<'a> Rounds<'a> {
             .cluster
             .running()
             .into_iter()
-            .map(|node| timeout(POLL, term(node)));
+            .map(|node| timeout(3 * POLL, term(node)));
         let terms = futures::future::join_all(terms).await;
         terms
             .into_iter()

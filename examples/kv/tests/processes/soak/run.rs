@@ -68,8 +68,8 @@ impl FromStr for Subject {
 pub(super) enum Bug {
     /// The clients ask for stale reads, and record them as linearizable.
     StaleReads,
-    /// The bug of this name in Raft.
-    ReadUnconfirmed,
+    /// The nodes acknowledge some writes without storing their values.
+    LostWrite,
     /// The nodes apply one ordered command twice.
     AppliedTwice,
     /// The former holder of a lock sends its command without the fence.
@@ -102,7 +102,7 @@ impl Soak {
 
     /// Returns whether the run tests Porcupine. Our own checks must then not find the bug first.
     pub(super) const fn tests_porcupine(&self) -> bool {
-        matches!(self.bug, Some(Bug::StaleReads | Bug::ReadUnconfirmed))
+        matches!(self.bug, Some(Bug::StaleReads | Bug::LostWrite))
     }
 
     /// Returns whether leaders have leases. These change elections, so tables keep the default.

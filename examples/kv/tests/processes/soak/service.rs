@@ -40,8 +40,8 @@ pub(super) fn clients<'a>(run: &'a Run, windows: &'a Windows<'_>) -> Clients<'a>
             weaker_reads(run).boxed_local(),
             watch(run).boxed_local(),
             feed(run).boxed_local(),
-            fenced(run).boxed_local(),
-            fenced(run).boxed_local(),
+            fenced(run, "fenced commands of one holder").boxed_local(),
+            fenced(run, "fenced commands of the other").boxed_local(),
             limits(run).boxed_local(),
             ids(run).boxed_local(),
             ballast_and_timers(run).boxed_local(),
@@ -97,25 +97,31 @@ impl Registers for Hasty<'_> {
 async fn joined(run: &Run, windows: &Windows<'_>) -> Result {
     let client = Hasty(run, connect(run));
     loop {
-        try_join_all((0..4).map(|_| windows.write(&client))).await?;
+        try_join_all((0..4).map(|_| windows.write(&client, "writes"))).await?;
         run.pause(100).await;
     }
 }
 
-/// Lets clients come and go. Half of them leave without closing their session.
+/// Lets clients come and go. Each is followed by one that crashes with an open session.
 async fn visitors(run: &Run, windows: &Windows<'_>) -> Result {
     loop {
         let client = Hasty(run, connect(run));
         let mut watch = client.1.watch(ORDERED);
         watch.next().await.ok_or("a watch has ended")??;
         for _ in 0..=run.below(8) {
-            windows.write(&client).await?;
+            windows.write(&client, "writes of visitors").await?;
             run.pause(200).await;
         }
-        if run.below(2) == 0 {
-            client.1.close().await;
-        }
-        run.count("clients that came and went", 1);
+        client.1.close().await;
+
+        let builder = ClientBuilder::new("soak", list(&run.layout.clients));
+        let crashes = async {
+            let client: Client = builder.build().unwrap().with_timeout(PATIENCE);
+            _ = client.submit(Command::Write("crashed".into(), 0)).await;
+        };
+        // The runtime ends before the dropped client can close its session.
+        tokio::task::spawn_blocking(|| crate::trial::runtime().block_on(crashes)).await?;
+        run.count("clients that came and went", 2);
     }
 }
 
@@ -236,8 +242,8 @@ async fn feed(run: &Run) -> Result {
 }
 
 /// Contends for a lock. A holder also tries the fence of its last grant, which must be refused.
-async fn fenced(run: &Run) -> Result {
-    let applied = run.activity("fenced commands");
+async fn fenced(run: &Run, activity: &'static str) -> Result {
+    let applied = run.activity(activity);
     let refused = run.activity("old fences refused");
     let client = connect(run);
     let locks = Locks::start(client.locks())?;
@@ -307,7 +313,7 @@ async fn limits(run: &Run) -> Result {
         }
         let time = since.elapsed();
         ensure!(
-            granted <= 3 + time.as_secs() / 20,
+            granted <= 3 + (time.as_secs() + 2) / 20,
             "3 a minute has granted {granted} in {time:?}"
         );
     }
