@@ -50,6 +50,7 @@ const PLANTED: [(Bug, &str, &[&str]); 7] = [
         Bug::Leak,
         "a_leak",
         &[
+            "heap of node 1",
             "memory of node 1",
             "disk of node 1",
             "files of node 1",

@@ -4,13 +4,19 @@
 //! and again. So the check cuts a stretch into quarters, and compares their lowest values.
 #![allow(clippy::cast_precision_loss, reason = "the values are far below 2^52")]
 
+use std::alloc::System;
 use std::fs;
+use std::io::{Seek as _, Write as _};
 use std::path::Path;
 use std::time::Duration;
 
+use stats_alloc::{INSTRUMENTED_SYSTEM, StatsAlloc};
 use tokio::time::sleep;
 
 use super::run::{Bug, CLIENTS, Result, Run, ensure};
+
+#[global_allocator]
+static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
 
 /// The number of samples in a long run.
 const SAMPLES: u32 = 3600;
@@ -25,11 +31,18 @@ pub(super) struct Measure {
     shortest: f64,
 }
 
-pub(super) const MEASURES: [Measure; 5] = [
+pub(super) const MEASURES: [Measure; 6] = [
+    Measure {
+        name: "heap",
+        unit: "MB in use",
+        noise: 8.0,
+        shortest: 1150.0,
+    },
+    // This also has the pages of the program, and freed memory that the allocator keeps.
     Measure {
         name: "memory",
         unit: "resident MB",
-        noise: 8.0,
+        noise: 24.0,
         shortest: 1150.0,
     },
     Measure {
@@ -79,7 +92,14 @@ pub(super) async fn sample(run: &Run) {
             let files = fs::read_dir(format!("/proc/{process}/fd")).ok();
             let mut times = latencies.remove(&node).unwrap_or_default();
             times.sort();
+            let heap = match node {
+                CLIENTS => Some(heap_bytes()),
+                _ => fs::read_to_string(run.layout.data(node).with_extension("heap"))
+                    .ok()
+                    .and_then(|text| text.trim().parse().ok()),
+            };
             let values = [
+                heap.map(|bytes| bytes as f64 / 1e6),
                 field("VmRSS:").map(|kib| (kib + field("VmSwap:").unwrap_or(0.0)) * 1024e-6),
                 size(&run.layout.data(node)).map(|bytes| bytes as f64 / 1e6),
                 files.map(|files| files.count() as f64),
@@ -99,6 +119,26 @@ pub(super) async fn sample(run: &Run) {
             }
         }
     }
+}
+
+/// Keeps the size of this node's heap in a file beside its directory.
+pub(super) fn report_heap(data: &Path) {
+    let mut file = fs::File::create(data.with_extension("heap")).unwrap();
+    std::thread::spawn(move || {
+        loop {
+            file.rewind().unwrap();
+            file.write_all(format!("{:20}", heap_bytes()).as_bytes())
+                .unwrap();
+            std::thread::sleep(Duration::from_millis(200));
+        }
+    });
+}
+
+fn heap_bytes() -> u64 {
+    let stats = ALLOCATOR.stats();
+    stats
+        .bytes_allocated
+        .saturating_sub(stats.bytes_deallocated) as u64
 }
 
 fn size(path: &Path) -> Option<u64> {
@@ -158,12 +198,14 @@ impl Measure {
     /// Returns the lowest value in each quarter, if these keep rising. The size of the first step
     /// does not count, because a process may have just started.
     fn rise(&self, values: &[f64]) -> Option<[f64; 4]> {
-        let floors = [0, 1, 2, 3].map(|part| {
-            let quarter = &values[values.len() * part / 4..values.len() * (part + 1) / 4];
-            quarter.iter().copied().fold(f64::MAX, f64::min)
-        });
+        let quarters = [0, 1, 2, 3]
+            .map(|part| &values[values.len() * part / 4..values.len() * (part + 1) / 4]);
+        let floors = quarters.map(|it| it.iter().copied().fold(f64::MAX, f64::min));
+        // Two cycles of different lengths can raise the lowest values for a while, but not the means.
+        let means = quarters.map(|it| it.iter().sum::<f64>() / it.len() as f64);
         let always_rises = floors.is_sorted_by(|before, after| before < after);
-        (always_rises && floors[3] - floors[1] > self.noise).then_some(floors)
+        let rise = f64::min(floors[3] - floors[1], means[3] - means[1]);
+        (always_rises && rise > self.noise).then_some(floors)
     }
 }
 

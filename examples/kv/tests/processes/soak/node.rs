@@ -48,7 +48,11 @@ pub(super) fn environment(run: &Run) -> Vec<(String, String)> {
             .map(|(node, address)| (node.0, address.clone()))
             .collect(),
     };
-    vec![(VARIABLE.into(), serde_json::to_string(&setup).unwrap())]
+    vec![
+        (VARIABLE.into(), serde_json::to_string(&setup).unwrap()),
+        // As docs/operating/memory.md advises. Otherwise each thread keeps what it has freed.
+        ("MALLOC_ARENA_MAX".into(), "1".into()),
+    ]
 }
 
 /// The content of a register. The number of writes shows each one that is lost or repeated.
@@ -208,6 +212,7 @@ pub(crate) fn serve(words: &[String]) -> Result<(), String> {
     let options = Options(words);
     let data = Path::new(options.value("--data"));
     fs::create_dir_all(data).unwrap();
+    super::growth::report_heap(data);
     if SETUP.bug == Some(Bug::Leak) && options.value("--id") == "1" {
         leak(data.into(), 0);
     }
