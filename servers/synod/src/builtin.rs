@@ -8,12 +8,12 @@ pub(crate) mod limits;
 #[cfg(feature = "lock")]
 mod locks;
 mod past;
-#[cfg(feature = "store")]
-pub(crate) mod records;
 mod request;
 mod service;
 mod services;
 mod stopwatch;
+#[cfg(feature = "store")]
+pub(crate) mod store;
 
 pub(crate) use control::ServiceControl;
 #[cfg(feature = "lock")]

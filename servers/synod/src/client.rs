@@ -1,13 +1,14 @@
 //! Clients. Each layer uses the next: `typed`, `ordered`, `raw`, `sessions`, `route`, `remote`,
-//! `reply`, `succession`, `dialler`, `directory`, `greeter`, `identity`. The clients of `locks`, `limits`
+//! `reply`, `failover`, `dialler`, `directory`, `greeter`, `cluster_choice`. The clients of `locks`, `limits`
 //! and the `store` are built on the first two, and `services` makes them.
 
 mod builder;
+mod cluster_choice;
 mod dialler;
 mod directory;
+mod failover;
 mod feed;
 mod greeter;
-mod identity;
 #[cfg(feature = "limit")]
 mod limits;
 #[cfg(feature = "lock")]
@@ -24,7 +25,6 @@ mod sessions;
 mod simulated;
 #[cfg(feature = "store")]
 mod store;
-mod succession;
 mod typed;
 
 pub use builder::ClientBuilder;

@@ -2,25 +2,26 @@
 
 mod answered;
 mod backup;
+mod batches;
 mod budget;
 mod build;
 mod builtin;
 mod connections;
+mod dispatch;
 mod doors;
 mod gate;
 mod init;
-mod joined;
 mod listener;
 mod memory;
 mod open_calls;
 mod operations;
 mod reachability;
 mod readiness;
-mod service;
 mod watches;
 
 pub(crate) use answered::Part;
 pub(crate) use builtin::{loaded_status, open, propose};
+pub(crate) use dispatch::Endpoint;
 pub(crate) use doors::Doors;
 pub(crate) use gate::{Gate, Question, Rules};
 pub(crate) use init::InitPort;
@@ -28,5 +29,4 @@ pub(crate) use listener::accept;
 pub(crate) use operations::Operations;
 pub(crate) use reachability::{Reachability, advice};
 pub(crate) use readiness::{Readiness, Unready};
-pub(crate) use service::Endpoint;
 pub(crate) use watches::evaluate_watches;

@@ -1,37 +1,35 @@
-//! The server: its settings, its start, and the handle to it.
+//! The server. Begin with `start`, which uses all other modules. Each module imports only from
+//! those listed before it.
+//!
+//! - `protocol` chooses Raft, Paxos or ZAB. All other code works with any replicated log.
+//! - `reporter` takes each event to the observer and to the log.
+//! - `settings` has the plain values, their defaults and their validation.
+//! - `builder` sets them, and warns of those that cannot take effect.
+//! - `storage` opens the files of a node, restores a backup, and recovers from a lost majority.
+//! - `shutdown_guard` signals that the ports and the directory are free again.
+//! - `peers` has the requests between nodes, and the loop that drives [`crate::membership`].
+//! - `tasks` works for the application and the services, and compares and repairs replicas.
+//! - `running` is the handle to a server.
+//! - `start` makes that handle from a builder, in five phases.
 
-mod application_tasks;
-mod backup_restore;
 mod builder;
-mod command_compatibility;
-mod directory;
-mod event;
-mod ignored_settings;
-mod leadership;
-mod lifecycle_driver;
-mod majority_recovery;
-mod own_storage;
-mod peer_links;
-mod peer_request;
+mod peers;
 mod protocol;
-mod replica_comparison;
-mod replica_repair;
-mod replica_requests;
 mod reporter;
 mod running;
-pub(crate) mod service_tasks;
 mod settings;
-mod settings_check;
 mod shutdown_guard;
 mod start;
+mod storage;
+pub(crate) mod tasks;
 
 pub(crate) use builder::on_directory;
 pub use builder::{ServerBuilder, advise};
-pub use directory::of_directory;
-pub use event::Event;
-pub use majority_recovery::order_recovery;
 pub use protocol::Protocol;
 pub use reporter::LogLine;
+pub use reporter::event::Event;
 pub use running::Server;
 #[cfg(feature = "lock")]
 pub(crate) use start::host;
+pub use storage::data_directory::of_directory;
+pub use storage::majority_recovery::order_recovery;

@@ -13,13 +13,13 @@
 
 #![cfg(all(feature = "limit", feature = "lock", feature = "test"))]
 
-mod dialler;
 mod disk;
-mod history;
+mod entry_tree;
 mod host;
 mod kernel;
 mod log;
 mod operator;
+mod peer_address;
 mod process;
 mod restores;
 mod rows;

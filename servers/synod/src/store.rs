@@ -62,4 +62,4 @@
 
 pub use synod_store::*;
 
-pub use crate::builtin::records::Records;
+pub use crate::builtin::store::Records;

@@ -46,15 +46,15 @@
 //! # Ok(server.shutdown().await?) }
 //! ```
 
-// Only `generation`, `journal` and `store` know the engine, apart from the type of its bytes.
+// Only `generation`, `journal` and `keyspace` know the engine, apart from the type of its bytes.
 mod gaps;
 mod generation;
 mod journal;
 mod key;
+mod keyspace;
 mod merge;
 mod snapshot;
 mod state;
-mod store;
 mod table;
 mod view;
 

@@ -195,7 +195,7 @@ impl Services {
             #[cfg(feature = "limit")]
             BuiltIn::Limits => Some(Box::new(super::limits::empty())),
             #[cfg(feature = "store")]
-            BuiltIn::Store => Some(Box::new(super::records::empty())),
+            BuiltIn::Store => Some(Box::new(super::store::empty())),
             #[allow(unreachable_patterns, reason = "it depends on the features")]
             _ => None,
         };

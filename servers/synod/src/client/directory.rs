@@ -8,8 +8,8 @@ use futures::channel::oneshot;
 use synod_core::machine::labels::Labels;
 use synod_core::{Instant, NodeId};
 
+use super::cluster_choice::{Ballot, Identity};
 use super::greeter::Answer;
-use super::identity::{Ballot, Identity};
 use crate::addresses::{AddressError, Addresses, items, parse_address};
 use crate::endpoint::advice;
 use crate::status::{RosterEntry, names};

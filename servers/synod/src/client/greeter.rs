@@ -9,7 +9,7 @@ use synod_core::NodeId;
 use synod_core::machine::labels::Labels;
 use synod_node::stream::{self, ANY_NODE, BoxStream, Network, Security};
 
-use super::identity::Identity;
+use super::cluster_choice::Identity;
 use crate::cluster::Cluster;
 use crate::runtime::Runtime;
 use crate::status::{Roster, RosterEntry, names};

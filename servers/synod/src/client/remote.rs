@@ -15,8 +15,8 @@ use synod_node::client::AskError;
 
 use super::dialler::{Connection, Dialler};
 use super::directory::Directory;
+use super::failover::Succession;
 use super::reply::{Part, Reply, answer};
-use super::succession::Succession;
 use crate::runtime::lock;
 use crate::wire::{Call, KeepAlive, Many, Request, Response, Watchdog, long_command};
 

@@ -66,7 +66,7 @@ impl<S: Api> Client<S> {
     /// servers need [`BuiltIn::Store`]. [The module](crate::store) has an example.
     #[cfg(feature = "store")]
     #[must_use]
-    pub fn store(&self) -> Client<crate::builtin::records::Records> {
+    pub fn store(&self) -> Client<crate::builtin::store::Records> {
         self.raw.of_service(BuiltIn::Store).into()
     }
 }

@@ -9,7 +9,7 @@ use synod_store::{Delay, Linearizable, Record, Store, StoreError};
 
 use super::Client;
 use super::typed::encode;
-use crate::builtin::records::{
+use crate::builtin::store::{
     self, Answer, Command, Grant, MAX_BYTES, Query, Records, Response, Versioned,
 };
 use crate::encoding::decode_result;
@@ -89,7 +89,7 @@ impl Store for Client<Records> {
         let mut is_first = true;
         loop {
             let client = self.with_timeout(end.since(runtime.now()));
-            match client.read(records::RESTORED).await {
+            match client.read(store::RESTORED).await {
                 // A refusal comes at once, as during a rollout.
                 Err(StoreError::Unreachable(why)) if runtime.now() + 2 * PAUSE < end => {
                     if std::mem::take(&mut is_first) {
@@ -97,7 +97,7 @@ impl Store for Client<Records> {
                     }
                     runtime.sleep(PAUSE).await;
                 }
-                record => return Ok(records::restored_at(record?.value)),
+                record => return Ok(store::restored_at(record?.value)),
             }
         }
     }

@@ -1,5 +1,5 @@
-//! The entries with which replicas are compared and repaired. `server/replica_comparison.rs` and
-//! `server/replica_repair.rs` propose them, and do the work that takes long.
+//! The entries with which replicas are compared and repaired. `server/tasks/replica_comparison.rs` and
+//! `server/tasks/replica_repair.rs` propose them, and do the work that takes long.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};

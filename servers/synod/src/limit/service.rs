@@ -2,7 +2,7 @@
 
 use crate::builtin::limits::LimitState;
 use crate::error::StartError;
-use crate::server::service_tasks::{LimitTicks, tick_always};
+use crate::server::tasks::services::{LimitTicks, tick_always};
 use crate::server::{Server, ServerBuilder};
 
 /// A running node of a cluster that stores the usage of limiters. Dropping it starts a graceful shutdown.

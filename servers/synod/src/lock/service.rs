@@ -10,7 +10,7 @@ use crate::client::LockLog;
 use crate::endpoint::Rules;
 use crate::engine::{App as _, Raw};
 use crate::error::StartError;
-use crate::server::service_tasks::{LockTicks, tick_always};
+use crate::server::tasks::services::{LockTicks, tick_always};
 use crate::server::{Server, ServerBuilder, host};
 
 /// A running node of a cluster that serves locks. Dropping it starts a graceful shutdown.

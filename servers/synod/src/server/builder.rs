@@ -1,5 +1,7 @@
 //! The builder of a server.
 
+pub(super) mod ignored_settings;
+
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
@@ -13,9 +15,9 @@ use synod_paxos::log::ConfigBuilder as PaxosBuilder;
 use synod_raft::ConfigBuilder as RaftBuilder;
 use synod_zab::ConfigBuilder as ZabBuilder;
 
-use super::event::Event;
 use super::protocol::{Builders, Protocol};
 use super::reporter::LogLine;
+use super::reporter::event::Event;
 use super::settings::Settings;
 use crate::builtin::BuiltIn;
 use crate::cause::Advise;

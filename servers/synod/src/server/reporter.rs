@@ -1,5 +1,6 @@
 //! The way of an event to the observer and to the log, where its text is made.
 
+pub(super) mod event;
 mod repeats;
 
 use std::fmt;
@@ -12,11 +13,11 @@ use synod_core::replication::IdentityEvent;
 use synod_node::stream::{HandshakeError, TransportEvent};
 use tracing::{Level, Span, Value};
 
-use super::event::{Event, Observer};
 use crate::cause::{Cause, Wording};
 use crate::cluster::Cluster;
 use crate::membership::Report;
 use crate::runtime::lock;
+use event::{Event, Observer};
 use repeats::Repeats;
 
 /// A line for the log of a server. Its text calls named nodes by their names.

@@ -16,7 +16,8 @@ use synod_node::{Handle, NodeError};
 use synod_time::timeout;
 
 use super::shutdown_guard::Released;
-use super::{ServerBuilder, builder, leadership};
+use super::tasks::leadership;
+use super::{ServerBuilder, builder};
 use crate::addresses::{parse_address, parse_name};
 use crate::admin::AdminError;
 use crate::api::Api;

@@ -1,5 +1,7 @@
 //! The settings of a server that are plain values, and their defaults.
 
+pub(super) mod validation;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,8 +10,8 @@ use synod_core::NodeId;
 use synod_node::stream::{Network, Security};
 use synod_node::wal::WalConfig;
 
-use super::event::{Event, Observer};
 use super::protocol::Protocol;
+use super::reporter::event::{Event, Observer};
 use super::reporter::{Receivers, Reporter};
 use crate::builtin::BuiltIn;
 use crate::cause::Wording;

@@ -10,7 +10,7 @@ use synod_core::replicated_log::{
 };
 use synod_core::replication::Genesis;
 
-use super::history::Version;
+use super::entry_tree::Version;
 use super::kernel::{Event, Kernel, Pid};
 use super::log::LogInput;
 use crate::membership::{Announcement, Bug};

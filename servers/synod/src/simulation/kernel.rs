@@ -11,7 +11,7 @@ use synod_sim::check::InvariantViolation;
 use synod_sim::trace::{Step, Trace, What, Who};
 use synod_sim::{Agenda, AnyMessage, CoverageCounters};
 
-use super::history::{History, Version};
+use super::entry_tree::{History, Version};
 use super::schedule::Script;
 use super::services::{Replica, Services};
 use crate::engine::IGNORES_TOKENS;

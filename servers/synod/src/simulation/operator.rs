@@ -1,8 +1,8 @@
 //! The operator, who takes the steps of a script.
 
+mod availability;
 mod healing;
 mod mistakes;
-mod service;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -107,7 +107,7 @@ impl Operator {
                 self.cut_off(|host| bits >> (host % 16) & 1 == 1);
                 (0..self.nodes.len()).for_each(|node| self.harm(node, Harm::Outage));
             }
-            Act::CloseLinks => service::close_links(self),
+            Act::CloseLinks => availability::close_links(self),
             Act::SilenceLinks => self.world.silence_links(),
             Act::FailLookUps => self.world.site.look_ups_fail = true,
             Act::OnlyRead => self.world.only_reads = true,
@@ -221,7 +221,7 @@ impl Operator {
         while self.world.kernel.now < end && !self.has_ended() {
             self.world.run(end.since(self.world.kernel.now).min(LOOK));
             self.repeat_orders();
-            service::repeat_faults(self);
+            availability::repeat_faults(self);
             mistakes::greet_nodes(self);
             if holds(self) {
                 return true;

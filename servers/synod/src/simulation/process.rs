@@ -10,11 +10,11 @@ use synod_core::{Change, Instant, LogIndex, NodeId, Role, Status};
 use synod_sim::AnyMessage;
 use synod_time::Backoff;
 
-use super::dialler::Dialler;
 use super::disk::{self, Drive, Write};
-use super::history::Version;
+use super::entry_tree::Version;
 use super::kernel::{Effect, Event, Inquiry, Kernel, Pid};
 use super::log::{Log, LogInput, LogOutput};
+use super::peer_address::Dialler;
 use super::services::Replica;
 use crate::membership::{Bug, Input, Lifecycle, Output, Reply, Report, Setup, Step, Volume};
 

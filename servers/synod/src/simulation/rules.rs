@@ -24,7 +24,7 @@ use std::time::Duration;
 use synod_core::machine::ClusterKey;
 use synod_core::{Instant, LogIndex, NodeId};
 
-use super::history::{INDEX_BITS, Version};
+use super::entry_tree::{INDEX_BITS, Version};
 use super::host::{Host, Site};
 use super::kernel::{Kernel, Pid};
 use super::log::Consensus;

@@ -20,9 +20,9 @@ use synod_lock::protocol::{ClientId, Operation, Outcome, Owner, Release, Request
 use synod_lock::replicated::{LockLog, LogLocks};
 use synod_lock::{Mode, ServerError, Token};
 
-use super::history::Version;
+use super::entry_tree::Version;
 use super::restores::{Number, Restores};
-use crate::builtin::records::{Answer, Command, Query, Response, Versioned};
+use crate::builtin::store::{Answer, Command, Query, Response, Versioned};
 use crate::builtin::{Addressed, BuiltIn, FENCED, Stopwatch};
 use crate::encoding::{decode, encode};
 use crate::engine::{Control, Engine, Options};

@@ -8,8 +8,8 @@ use std::io::{self, Read, Write};
 use fjall::Slice;
 
 use super::generation::Fault;
+use super::keyspace::{Frozen, HEAD, Store};
 use super::merge::Row;
-use super::store::{Frozen, HEAD, Store};
 use super::table::MAX_KEY_BYTES;
 use crate::durable::Result;
 

@@ -11,8 +11,8 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::generation::Fault;
+use super::keyspace::Store;
 use super::merge::Row;
-use super::store::Store;
 use super::table::MAX_KEY_BYTES;
 use super::{Error, OnTables, Transaction, View, snapshot};
 use crate::api::{Api, Context};

@@ -13,7 +13,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::store::HASH_BYTES;
+use super::keyspace::HASH_BYTES;
 use super::{Error, Key, Transaction, View};
 use crate::encoding::{decode, digest, encode_answer};
 use crate::replicated::UPGRADE;

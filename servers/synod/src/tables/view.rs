@@ -8,8 +8,8 @@ use std::sync::OnceLock;
 use fjall::Slice;
 
 use super::Error;
+use super::keyspace::{Frozen, Writes};
 use super::merge::{Merged, Row};
-use super::store::{Frozen, Writes};
 use crate::watch;
 
 /// All tables between two commands. The methods of [`Table`](super::Table) read it.

@@ -1,8 +1,8 @@
 //! The search for a history after which two nodes of an application differ.
 
 mod database;
+mod faulty_cluster;
 mod replay;
-mod simulation;
 mod step;
 
 use std::collections::{BinaryHeap, VecDeque};
@@ -107,7 +107,7 @@ pub fn check_with<S: Replicated<Command: Debug, Response: Debug>>(
     mut command: impl FnMut(&mut Rng) -> S::Command,
     mut query: impl FnMut(&mut Rng) -> Option<S::Query>,
 ) {
-    let log = simulation::restores_by_entry(seed);
+    let log = faulty_cluster::restores_by_entry(seed);
     let rng = &mut Rng::new(seed);
     let histories = LENGTHS.map(|len| {
         let mut history = History::new::<S>(rng);

@@ -8,8 +8,8 @@ use synod_core::NodeId;
 use synod_node::stream::{HandshakeError, LinkEnd, Refusal, TransportEvent};
 
 use super::LogLine;
+use super::event::Event;
 use crate::cause::Cause;
-use crate::server::event::Event;
 
 /// The time between two lines with one message.
 const PERIOD: Duration = Duration::from_secs(60);

@@ -9,10 +9,9 @@ use crate::engine::App;
 use crate::error::StartError;
 use crate::membership::{FORMAT_2, Peers, Setup};
 use crate::runtime::Runtime;
-use crate::server::builder::{Adjustments, ServerBuilder, WrapStorage, adjusted};
+use crate::server::builder::{Adjustments, ServerBuilder, WrapStorage, adjusted, ignored_settings};
 use crate::server::protocol::Builders;
-use crate::server::settings::Settings;
-use crate::server::{ignored_settings, settings_check};
+use crate::server::settings::{Settings, validation};
 use crate::verification::Divergence;
 
 /// A server whose settings are valid, as far as that is known without its directory.
@@ -62,7 +61,7 @@ impl Checked {
         if rules.awaits_all_members {
             release.version = 1;
         }
-        let setup = settings_check::check(&settings, release)?;
+        let setup = validation::check(&settings, release)?;
 
         let mut builders = PendingBuilders::AwaitId(builder.adjust_protocols);
         if let Peers::Numbered(..) = setup.peers {

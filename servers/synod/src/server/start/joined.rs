@@ -18,12 +18,12 @@ use crate::endpoint::{InitPort, Reachability};
 use crate::error::StartError;
 use crate::membership::{Contacts, Input, Stop};
 use crate::runtime::lock;
-use crate::server::event::Event;
-use crate::server::lifecycle_driver::Driver;
-use crate::server::own_storage::{self, NewStorage};
+use crate::server::peers::lifecycle_driver::Driver;
 use crate::server::protocol::Builders;
+use crate::server::reporter::event::Event;
 use crate::server::settings::Settings;
 use crate::server::shutdown_guard::InUse;
+use crate::server::storage::own_storage::{self, NewStorage};
 
 /// A server whose log has started. It answers no client yet.
 pub(super) struct Joined<L: Log> {

@@ -15,14 +15,14 @@ use crate::endpoint::Reachability;
 use crate::error::StartError;
 use crate::membership::{Input, Lifecycle};
 use crate::runtime::Runtime;
-use crate::server::directory::Markers;
-use crate::server::event::Event;
-use crate::server::lifecycle_driver::{self, Driver};
-use crate::server::peer_links::{CloseOnDrop, Links};
-use crate::server::peer_request::Responder;
+use crate::server::peers::lifecycle_driver::{self, Driver};
+use crate::server::peers::links::{CloseOnDrop, Links};
+use crate::server::peers::peer_request::Responder;
 use crate::server::protocol::Builders;
+use crate::server::reporter::event::Event;
 use crate::server::settings::Settings;
 use crate::server::shutdown_guard::InUse;
+use crate::server::storage::data_directory::Markers;
 
 /// The first version of the transport whose nodes obey the version of the cluster.
 const PROTOCOL_WITH_UPGRADES: u16 = 3;

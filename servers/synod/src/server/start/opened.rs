@@ -21,12 +21,12 @@ use crate::files::DataDirectory;
 use crate::membership::{Lifecycle, Peers, Setup, Volume};
 use crate::recovery_order::{Order, Step};
 use crate::runtime::{Runtime, fresh_seed};
-use crate::server::builder::{WrapStorage, adjusted};
-use crate::server::directory::{self, Markers};
-use crate::server::event::Event;
+use crate::server::builder::{WrapStorage, adjusted, ignored_settings};
 use crate::server::protocol::{Builders, examine};
-use crate::server::settings::Settings;
-use crate::server::{ignored_settings, majority_recovery, own_storage, settings_check};
+use crate::server::reporter::event::Event;
+use crate::server::settings::{Settings, validation};
+use crate::server::storage::data_directory::{self, Markers};
+use crate::server::storage::{majority_recovery, own_storage};
 use crate::status::names;
 
 /// A server that has read its data, and knows its id. It has no port yet.
@@ -178,7 +178,7 @@ fn settle_members(
     stored: Option<&StoredNode>,
 ) -> Result<Builders, StartError> {
     if let Peers::Named(_, listed) = &setup.peers {
-        let mut founders = settings_check::founders(settings, listed).into_iter();
+        let mut founders = validation::founders(settings, listed).into_iter();
         match founders.find_map(Result::err) {
             Some(error) if stored.is_none() && !settings.join => return Err(error),
             Some(error) => settings.report(&Event::Warning(format!("ignores the setting {error}"))),
@@ -245,12 +245,12 @@ async fn open_log(
     );
     let wording = settings.wording.clone();
     Ok(if let Some(storage) = own {
-        let prepare = move || directory::prepare(&path, &cluster, &wording);
+        let prepare = move || data_directory::prepare(&path, &cluster, &wording);
         runtime.unblock(prepare).await?;
         storage
     } else {
         let (wal, report) = runtime
-            .unblock(move || directory::open(&path, &cluster, &wording, may_be_new, wal))
+            .unblock(move || data_directory::open(&path, &cluster, &wording, may_be_new, wal))
             .await?;
         if report.watermark_lost {
             let text = "has started without a sound file `durable`, so only its peers can tell whether the end of its log is lost";
@@ -298,7 +298,9 @@ async fn read_directory(
     let path = settings.data.clone();
     let log = examine(settings.protocol, restored)
         .map_err(|why| StartError::directory(&path, why.to_string()))?;
-    runtime.unblock(move || directory::read(&path, log)).await
+    runtime
+        .unblock(move || data_directory::read(&path, log))
+        .await
 }
 
 /// Copies a new database that may have data, before a snapshot can replace it. This blocks.

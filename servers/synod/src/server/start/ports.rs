@@ -12,7 +12,7 @@ use synod_node::stream::{InsecurePlaintext, Network, Security};
 use crate::error::StartError;
 use crate::rights::{Access, NodesOnly, UNRESTRICTED};
 use crate::runtime::Runtime;
-use crate::server::event::Event;
+use crate::server::reporter::event::Event;
 use crate::server::settings::Settings;
 
 /// The security layers of both ports.

@@ -18,14 +18,15 @@ use crate::client::{RawClient, Route};
 use crate::endpoint::{self, Doors, Endpoint, Gate, Operations, Question, Reachability, Readiness};
 use crate::engine::markers;
 use crate::runtime::lock;
-use crate::server::event::{self, Event, Observer};
-use crate::server::lifecycle_driver::{self, Driver};
-use crate::server::peer_links::Links;
-use crate::server::replica_requests::Members;
+use crate::server::peers::command_compatibility;
+use crate::server::peers::lifecycle_driver::{self, Driver};
+use crate::server::peers::links::Links;
+use crate::server::peers::replica_requests::Members;
+use crate::server::reporter::event::{self, Event, Observer};
 use crate::server::running::Running;
 use crate::server::settings::Settings;
 use crate::server::shutdown_guard::{InUse, Released};
-use crate::server::{application_tasks, command_compatibility, replica_comparison, service_tasks};
+use crate::server::tasks::{application, replica_comparison, services};
 
 /// Spawns the tasks of a server. They end with its node.
 pub(super) async fn serve<L: Log>(joined: Joined<L>, in_use: &InUse, ended: Released) -> Running {
@@ -204,8 +205,8 @@ fn upkeep(
         let ask = command_compatibility::run(members, questions);
         futures::join!(
             live,
-            application_tasks::run(&endpoint, &observer),
-            service_tasks::run(&endpoint),
+            application::run(&endpoint, &observer),
+            services::run(&endpoint),
             compare,
             ask
         );

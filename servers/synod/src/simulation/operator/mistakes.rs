@@ -9,7 +9,7 @@ use super::{Harm, Operator};
 use crate::client::SimulatedClient;
 use crate::membership::Bug;
 use crate::simulation::disk::Image;
-use crate::simulation::history::INDEX_BITS;
+use crate::simulation::entry_tree::INDEX_BITS;
 use crate::simulation::rules;
 use crate::status::Roster;
 

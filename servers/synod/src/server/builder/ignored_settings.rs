@@ -6,14 +6,14 @@ use synod_core::replication::StoredNode;
 use synod_node::ApplyOn;
 use synod_node::wal::WalConfig;
 
-use super::builder::ServerBuilder;
-use super::event::Event;
-use super::protocol::{Builders, Protocol, lacks_fast_quorums};
-use super::settings::{Settings, VERIFY_EVERY};
+use super::ServerBuilder;
+use crate::server::protocol::{Builders, Protocol, lacks_fast_quorums};
+use crate::server::reporter::event::Event;
+use crate::server::settings::{Settings, VERIFY_EVERY};
 use crate::verification::Divergence;
 
 /// Returns the warnings about settings that another setting cancels, or the kind of the state.
-pub(super) fn cancelled(builder: &ServerBuilder, is_comparable: bool) -> Vec<String> {
+pub(crate) fn cancelled(builder: &ServerBuilder, is_comparable: bool) -> Vec<String> {
     let settings = &builder.settings;
     let (engine, has_storage) = (&settings.engine, builder.storage.is_some());
     let threaded = settings.node.clone().apply_on(ApplyOn::Thread).build().ok();
@@ -79,7 +79,7 @@ pub(super) fn cancelled(builder: &ServerBuilder, is_comparable: bool) -> Vec<Str
 ///
 /// Only numbered nodes know the ids of a new cluster. Everywhere else, such members would stop the
 /// start of a node with a new id, or bring the lost voters into a recovered cluster.
-pub(super) fn without_members(
+pub(crate) fn without_members(
     settings: &Settings,
     builders: Builders,
     listed: &[NodeId],
@@ -105,7 +105,7 @@ pub(super) fn without_members(
 }
 
 /// Returns the settings of the protocols for a database, which must not be ahead of the log.
-pub(super) fn for_database(settings: &Settings, builders: Builders) -> Builders {
+pub(crate) fn for_database(settings: &Settings, builders: Builders) -> Builders {
     let raft = builders.raft.clone().apply_before_write(false);
     let config = |it: &synod_raft::ConfigBuilder| it.clone().voters([]).learners([]).build().ok();
     if settings.protocol == Protocol::Raft && config(&raft) != config(&builders.raft) {
@@ -116,14 +116,14 @@ pub(super) fn for_database(settings: &Settings, builders: Builders) -> Builders 
 }
 
 /// Warns of fast rounds in a cluster that cannot open any.
-pub(super) fn check_fast_rounds(settings: &Settings, stored: &StoredNode) {
+pub(crate) fn check_fast_rounds(settings: &Settings, stored: &StoredNode) {
     if settings.protocol == Protocol::FastPaxos && lacks_fast_quorums(stored) {
         let why = "the cluster was founded as multi-paxos, and has no fast rounds";
         report(settings, "protocol", why);
     }
 }
 
-pub(super) fn report(settings: &Settings, name: &str, why: &str) {
+pub(crate) fn report(settings: &Settings, name: &str, why: &str) {
     settings.report(&Event::Warning(warning(name, why)));
 }
 

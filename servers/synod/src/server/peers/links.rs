@@ -13,7 +13,7 @@ use crate::endpoint::Reachability;
 
 /// The methods of [`StreamTransport`] that concern addresses. They also keep the hints in errors up to date.
 #[async_trait::async_trait]
-pub(super) trait Links: Send + Sync {
+pub(crate) trait Links: Send + Sync {
     fn set(&self, peer: NodeId, address: String) -> Result<(), Refusal>;
     fn remove(&self, peer: NodeId);
     fn close(&self);
@@ -28,7 +28,7 @@ pub(super) trait Links: Send + Sync {
 }
 
 /// Closes a transport when it is dropped, even if a write or a client still has a clone of it.
-pub(super) struct CloseOnDrop(pub(super) Arc<dyn Links>);
+pub(crate) struct CloseOnDrop(pub(crate) Arc<dyn Links>);
 
 impl Drop for CloseOnDrop {
     fn drop(&mut self) {

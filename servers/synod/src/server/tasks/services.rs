@@ -26,7 +26,7 @@ mod ticks;
 const SECOND: Duration = Duration::from_secs(1);
 
 /// Does the work for the built-in services until the node ends. A service that is not in use has none.
-pub(super) async fn run(endpoint: &Arc<Endpoint>) {
+pub(crate) async fn run(endpoint: &Arc<Endpoint>) {
     #[cfg(any(feature = "lock", feature = "limit"))]
     let client = |service| {
         let route = crate::client::Route::Local(Arc::clone(endpoint), None);

@@ -15,14 +15,14 @@ use synod_monitor::Task;
 use synod_node::SnapshotError;
 use synod_time::{Backoff, timeout};
 
-use super::application_tasks::{OTHER_BUILD, cover};
-use super::event::{Event, Observer};
-use super::peer_request::PART;
-use super::replica_requests::{Members, compare};
+use super::application::{OTHER_BUILD, cover};
 use crate::durable::Result;
 use crate::endpoint::Endpoint;
 use crate::engine::{Control, Intake, Part, Reader, Transfer, contained};
 use crate::runtime::{Runtime, fresh_seed, lock};
+use crate::server::peers::peer_request::PART;
+use crate::server::peers::replica_requests::{Members, compare};
+use crate::server::reporter::event::{Event, Observer};
 use crate::verification::Divergence;
 use crate::wire::ATTEMPT;
 
@@ -43,7 +43,7 @@ const PAUSES: Backoff = Backoff::new(Duration::from_millis(500), Duration::from_
 
 /// Gives up the leadership while this node is isolated, because its snapshots would spread the
 /// fault.
-pub(super) async fn hand_over(endpoint: &Endpoint) {
+pub(crate) async fn hand_over(endpoint: &Endpoint) {
     let node = &endpoint.node;
     while endpoint.gate.engine.isolation().await.is_some() {
         // Empty founders have no snapshot, and would pass the leadership back and forth.
@@ -69,7 +69,7 @@ pub(super) async fn hand_over(endpoint: &Endpoint) {
 }
 
 /// Repairs this node whenever it is isolated, if that is the setting or it lacks its data.
-pub(super) async fn run(members: Members<'_>, setting: Divergence, observer: &Observer) {
+pub(crate) async fn run(members: Members<'_>, setting: Divergence, observer: &Observer) {
     let (endpoint, engine) = (members.endpoint, &members.endpoint.gate.engine);
     if setting != Divergence::Repair {
         while engine.isolation().await.is_some() && engine.lacks_data() {
@@ -208,7 +208,7 @@ async fn receive(endpoint: &Endpoint, from: NodeId, observer: &Observer) -> Resu
 }
 
 /// Sends a snapshot to the receiver of a transfer, and then its end or its failure.
-pub(super) async fn donate(members: Members<'_>, transfer: &Transfer, snapshot: Result<Chunks>) {
+pub(crate) async fn donate(members: Members<'_>, transfer: &Transfer, snapshot: Result<Chunks>) {
     let blocks = blocks(&members.endpoint.runtime, snapshot);
     let mut blocks = pin!(blocks);
     let mut donor = Donor {

@@ -8,7 +8,7 @@ use futures::future::join_all;
 use synod_core::{Clock as _, Decode, LogIndex, NodeId};
 use synod_time::Backoff;
 
-use super::peer_links::Links;
+use super::links::Links;
 use super::peer_request::{PeerRequest, Responder};
 use crate::durable;
 use crate::endpoint::Endpoint;
@@ -22,21 +22,21 @@ const PAUSES: Backoff = Backoff::new(Duration::from_millis(2), Duration::from_mi
 
 /// The members of the cluster, as the server of `endpoint` reaches them.
 #[derive(Clone, Copy)]
-pub(super) struct Members<'a> {
-    pub(super) endpoint: &'a Endpoint,
-    pub(super) links: &'a dyn Links,
+pub(crate) struct Members<'a> {
+    pub(crate) endpoint: &'a Endpoint,
+    pub(crate) links: &'a dyn Links,
 }
 
 impl Members<'_> {
     /// Returns the digest of a member at an entry, or the reason why it has none to compare.
-    pub(super) async fn digest(self, node: NodeId, index: LogIndex) -> Result<u64, String> {
+    pub(crate) async fn digest(self, node: NodeId, index: LogIndex) -> Result<u64, String> {
         let version = self.endpoint.gate.rules.release.version;
         self.ask(node, PeerRequest::Digest { index, version }).await
     }
 
     /// Sends the parts from this number on, once the receiver has room for the first. Returns the
     /// number of the first part that it lacks. A repetition has no effect.
-    pub(super) async fn send(self, of: &Transfer, number: u64, part: Part) -> Result<u64, String> {
+    pub(crate) async fn send(self, of: &Transfer, number: u64, part: Part) -> Result<u64, String> {
         let transfer = of.clone();
         let request = PeerRequest::SnapshotPart {
             transfer,
@@ -91,12 +91,12 @@ impl Members<'_> {
 }
 
 /// Compares the members, and returns the result once this node has applied it.
-pub(super) async fn compare(members: Members<'_>) -> durable::Result<Verification> {
+pub(crate) async fn compare(members: Members<'_>) -> durable::Result<Verification> {
     compare_without(members, None).await
 }
 
 /// Does what [`compare`] does, but a `spared` member does not freeze its state.
-pub(super) async fn compare_without(
+pub(crate) async fn compare_without(
     members: Members<'_>,
     spared: Option<NodeId>,
 ) -> durable::Result<Verification> {

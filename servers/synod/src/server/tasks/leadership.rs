@@ -12,7 +12,7 @@ use crate::client::{RawClient, Route};
 use crate::endpoint::Endpoint;
 
 /// Runs `work` once for each term in which this node leads, until the node ends.
-pub(super) async fn while_leader<F: Future<Output = ()>>(
+pub(crate) async fn while_leader<F: Future<Output = ()>>(
     endpoint: Arc<Endpoint>,
     mut work: impl FnMut(RawClient) -> F,
 ) {

@@ -23,10 +23,10 @@ use crate::recovery_order::Step;
 const NAME: &str = "cluster";
 
 /// The file with the announcement of the node. Earlier releases ignore it.
-pub(super) const MEMBERS: &str = "members";
+pub(crate) const MEMBERS: &str = "members";
 
 /// Opens the write-ahead log, unless the node has another storage. Creates it only if `may_be_new`.
-pub(super) fn open(
+pub(crate) fn open(
     path: &DataDirectory,
     cluster: &Cluster,
     wording: &Wording,
@@ -56,7 +56,7 @@ pub(super) fn open(
 
 /// Creates the directory of a node on a storage of the application, or checks it. A node that
 /// started on another kind of storage than its own would look empty, and could found a cluster.
-pub(super) fn prepare(
+pub(crate) fn prepare(
     path: &DataDirectory,
     cluster: &Cluster,
     wording: &Wording,
@@ -74,7 +74,7 @@ pub(super) fn prepare(
 }
 
 /// Returns the names of the segments, the snapshots and the watermark of a write-ahead log.
-pub(super) fn log_files(directory: &Path) -> io::Result<Vec<String>> {
+pub(crate) fn log_files(directory: &Path) -> io::Result<Vec<String>> {
     let names =
         fs::read_dir(directory)?.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
     let mut names = names.collect::<io::Result<Vec<_>>>()?;
@@ -87,7 +87,7 @@ pub(super) fn log_files(directory: &Path) -> io::Result<Vec<String>> {
 
 /// Deletes the files of a stopped node that has only waited for its cluster, so that a backup can be
 /// restored there. Its log has never started, and so has neither a vote nor an entry.
-pub(super) fn clear_if_unused(directory: &Path, config: WalConfig) -> io::Result<()> {
+pub(crate) fn clear_if_unused(directory: &Path, config: WalConfig) -> io::Result<()> {
     let log = wal::inspect(directory, config);
     if !log.is_ok_and(|it| *it.contents() == Restored::default()) {
         return Ok(());
@@ -127,17 +127,17 @@ fn check(path: &DataDirectory, cluster: &Cluster, wording: &Wording) -> Result<(
 }
 
 /// The files that name the kind of storage and the cluster, each with its content.
-pub(super) struct Markers(Vec<(&'static str, String)>);
+pub(crate) struct Markers(Vec<(&'static str, String)>);
 
 impl Markers {
-    pub(super) fn new(cluster: &Cluster, has_own_storage: bool) -> Self {
+    pub(crate) fn new(cluster: &Cluster, has_own_storage: bool) -> Self {
         let storage = has_own_storage.then(|| (OWN_STORAGE, String::new()));
         let name = cluster.name.as_ref().map(|it| (NAME, format!("{it}\n")));
         Self(storage.into_iter().chain(name).collect())
     }
 
     /// Writes the files that the directory lacks.
-    pub(super) fn record(self, path: &DataDirectory) -> Result<(), StartError> {
+    pub(crate) fn record(self, path: &DataDirectory) -> Result<(), StartError> {
         let failed = |error| StartError::directory(path, format!("{error}, then start the node"));
         for (file, content) in self.0 {
             if !path.has(file).map_err(failed)? {
@@ -150,7 +150,7 @@ impl Markers {
 
 /// Reads the files beside the log. Peers tell a node the content of a missing or damaged
 /// announcement.
-pub(super) fn read(
+pub(crate) fn read(
     path: &DataDirectory,
     log: Option<StoredNode>,
 ) -> Result<(AddressBook, Volume), StartError> {
@@ -172,7 +172,7 @@ pub fn of_directory(path: &Path) -> Wording {
     stored_wording(&DataDirectory { path, memory: None })
 }
 
-pub(super) fn stored_wording(path: &DataDirectory) -> Wording {
+pub(crate) fn stored_wording(path: &DataDirectory) -> Wording {
     let Announcement { own, others, .. } = read_announcement(path).unwrap_or_default();
     let wording = Wording::new(own.name.clone());
     let contacts = others.into_iter().chain([own]);
@@ -182,11 +182,11 @@ pub(super) fn stored_wording(path: &DataDirectory) -> Wording {
     wording
 }
 
-pub(super) fn read_announcement(path: &DataDirectory) -> Option<Announcement> {
+pub(crate) fn read_announcement(path: &DataDirectory) -> Option<Announcement> {
     Announcement::open(path.read(MEMBERS).ok()?.into())
 }
 
-pub(super) fn store_announcement(
+pub(crate) fn store_announcement(
     path: &DataDirectory,
     announcement: &Announcement,
 ) -> io::Result<()> {

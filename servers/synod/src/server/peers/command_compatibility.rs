@@ -41,7 +41,7 @@ const GRACE: Duration = Duration::from_secs(30);
 type Silent = Mutex<BTreeMap<(NodeId, LinkId), Instant>>;
 
 /// Answers the questions of the gate until the node ends.
-pub(super) async fn run(members: Members<'_>, mut questions: UnboundedReceiver<Question>) {
+pub(crate) async fn run(members: Members<'_>, mut questions: UnboundedReceiver<Question>) {
     let silent = Silent::default();
     let serve = async {
         while let Some(first) = questions.next().await {

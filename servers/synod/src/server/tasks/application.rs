@@ -10,11 +10,11 @@ use synod_monitor::Task;
 use synod_node::{SnapshotError, compact_retained};
 use synod_time::timeout;
 
-use super::event::{Event, Observer};
 use crate::endpoint::{Endpoint, Unready, evaluate_watches};
 use crate::engine::{Control, LONGEST_TICK, News, State};
 use crate::failure::LACKS_DATABASE;
 use crate::runtime::lock;
+use crate::server::reporter::event::{Event, Observer};
 use crate::verification::Verification;
 
 /// The pause after a failure, and between two looks at the versions of the members during an upgrade.
@@ -27,13 +27,13 @@ const SNAPSHOT_PAUSE: Duration = Duration::from_secs(30);
 const TIMERS: usize = 1024;
 
 /// The likely cause of a difference between builds, and its cure.
-pub(super) const OTHER_BUILD: &str = "differs from nodes of another build, and no repair crosses \
+pub(crate) const OTHER_BUILD: &str = "differs from nodes of another build, and no repair crosses \
     builds: a release may have changed an effect without raising `VERSION`. Roll it back, repair \
     the minority, and release it with a higher `VERSION` and the old effect for a lower \
     `cx.version()`";
 
 /// Does all of this work until the node ends.
-pub(super) async fn run(endpoint: &Endpoint, observer: &Observer) {
+pub(crate) async fn run(endpoint: &Endpoint, observer: &Observer) {
     let mut why = Unready::Unconfirmed;
     futures::join!(
         act_on_news(endpoint, observer),
@@ -119,7 +119,7 @@ async fn act_on_news(endpoint: &Endpoint, observer: &Observer) {
 }
 
 /// Takes a snapshot that covers `index`. The node also reports a failure.
-pub(super) async fn cover(endpoint: &Endpoint, index: LogIndex) -> Result<(), SnapshotError> {
+pub(crate) async fn cover(endpoint: &Endpoint, index: LogIndex) -> Result<(), SnapshotError> {
     let node = &endpoint.node;
     _ = node
         .wait_for_status(|status| status.applied >= index, Duration::from_secs(3600))

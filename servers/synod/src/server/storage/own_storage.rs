@@ -10,7 +10,7 @@ use synod_core::replicated_log::{LogLoad, LogLoaded, LogRecord, Restored};
 use synod_core::replication::StoredNode;
 use synod_core::{LogStorage, Storage};
 
-use super::directory::read_announcement;
+use super::data_directory::read_announcement;
 use crate::error::StartError;
 use crate::failure::{CORRECT_STORAGE, EMPTY_STORAGE};
 use crate::files::{DataDirectory, OWN_STORAGE};
@@ -18,7 +18,7 @@ use crate::membership::StorageKind;
 use crate::runtime::{Runtime, lock};
 
 /// Refuses a storage that the directory knows to be wrong. This blocks.
-pub(super) fn check(
+pub(crate) fn check(
     path: &DataDirectory,
     log: Option<&StoredNode>,
 ) -> Result<StorageKind, StartError> {
@@ -52,7 +52,7 @@ pub(super) fn check(
 }
 
 /// Writes the id of the storage into the directory, unless it is there. This blocks.
-pub(super) fn record(path: &DataDirectory, id: StorageId) -> io::Result<()> {
+pub(crate) fn record(path: &DataDirectory, id: StorageId) -> io::Result<()> {
     if read_id(path) == Some(id) {
         return Ok(());
     }
@@ -67,10 +67,10 @@ fn read_id(path: &DataDirectory) -> Option<StorageId> {
 /// An empty storage whose first write ends only when the directory has its id. Any earlier, a crash
 /// would leave a directory that refuses its storage. Any later, the node could have acknowledged a
 /// write in a storage whose loss it would not notice.
-pub(super) struct NewStorage {
-    pub(super) storage: Box<dyn LogStorage>,
-    pub(super) runtime: Runtime,
-    pub(super) unrecorded: Mutex<Option<(DataDirectory, StorageId)>>,
+pub(crate) struct NewStorage {
+    pub(crate) storage: Box<dyn LogStorage>,
+    pub(crate) runtime: Runtime,
+    pub(crate) unrecorded: Mutex<Option<(DataDirectory, StorageId)>>,
 }
 
 #[async_trait::async_trait]

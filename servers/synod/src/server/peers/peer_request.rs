@@ -25,13 +25,13 @@ const SNAPSHOT_PARTS: &[u8] = b"repair 2";
 const READINGS: &[u8] = b"reading 1";
 
 /// The most bytes in a part of a snapshot. An inquiry of every release has room for one.
-pub(super) const PART: usize = 64_000;
+pub(crate) const PART: usize = 64_000;
 
 /// The most commands in a request for their readings.
-pub(super) const MAX_COMMANDS: usize = 1024;
+pub(crate) const MAX_COMMANDS: usize = 1024;
 
 /// A request of one node to another.
-pub(super) enum PeerRequest {
+pub(crate) enum PeerRequest {
     /// The sender's announcement. The answer is that of the receiver.
     Announcement(Box<Announcement>),
     /// Asks for the digest of the state at an entry. The answer is an [`Outcome`].
@@ -55,7 +55,7 @@ pub(super) enum PeerRequest {
 type Outcome = Result<u64, (String, u64)>;
 
 impl PeerRequest {
-    pub(super) fn into_bytes(self) -> Bytes {
+    pub(crate) fn into_bytes(self) -> Bytes {
         let (word, fields) = match self {
             Self::Announcement(announcement) => return stamped(*announcement),
             Self::Digest { index, version } => (DIGEST, (index, version).to_bytes()),
@@ -107,16 +107,16 @@ impl PeerRequest {
 }
 
 /// The parts of a server that answer its peers. They exist before its log has started.
-pub(super) struct Responder {
-    pub(super) engine: Arc<Shared>,
-    pub(super) rules: Rules,
-    pub(super) lifecycle: Arc<Mutex<Lifecycle>>,
-    pub(super) runtime: Runtime,
+pub(crate) struct Responder {
+    pub(crate) engine: Arc<Shared>,
+    pub(crate) rules: Rules,
+    pub(crate) lifecycle: Arc<Mutex<Lifecycle>>,
+    pub(crate) runtime: Runtime,
 }
 
 impl Responder {
     /// Answers a request. Returns `None` if it is unreadable, which closes the connection.
-    pub(super) fn answer(&self, from: NodeId, request: Bytes) -> Option<Bytes> {
+    pub(crate) fn answer(&self, from: NodeId, request: Bytes) -> Option<Bytes> {
         let own_version = self.rules.release.version;
         let outcome = match PeerRequest::decode(from, request)? {
             PeerRequest::Announcement(announcement) => {
@@ -154,7 +154,7 @@ fn stamped(mut announcement: Announcement) -> Bytes {
 }
 
 /// Reads an announcement, which must be that of `from`.
-pub(super) fn announcement_of(from: NodeId, sealed: Bytes) -> Option<Announcement> {
+pub(crate) fn announcement_of(from: NodeId, sealed: Bytes) -> Option<Announcement> {
     Announcement::open(sealed).filter(|announcement| announcement.own.node == from)
 }
 
@@ -216,7 +216,8 @@ mod tests {
         let builder = crate::Server::builder("test", 1)
             .peers("1=localhost:1")
             .data("unused");
-        let setup = crate::server::settings_check::check(&builder.settings, rules.release.clone());
+        let setup =
+            crate::server::settings::validation::check(&builder.settings, rules.release.clone());
         let lifecycle = Lifecycle::new(setup.unwrap(), Default::default(), 0, runtime.now());
         let lifecycle = Arc::new(Mutex::new(lifecycle.unwrap()));
         Responder {

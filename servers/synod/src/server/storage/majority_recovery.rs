@@ -21,21 +21,21 @@ use synod_raft::Raft;
 use synod_store::system::{remove_file, sync_directory};
 use synod_zab::Zab;
 
-use super::directory::{log_files, of_directory, stored_wording};
-use super::event::Event;
+use super::data_directory::{log_files, of_directory, stored_wording};
 use super::own_storage;
-use super::protocol::{ProtocolConfig, examine};
-use super::settings::Settings;
 use crate::engine::Engine;
 use crate::error::StartError;
 use crate::files::{DataDirectory, OWN_STORAGE};
 use crate::recovery_order::{BACKUP, Order, Step};
 use crate::runtime::lock;
+use crate::server::protocol::{ProtocolConfig, examine};
+use crate::server::reporter::event::Event;
+use crate::server::settings::Settings;
 use crate::system::for_owner_of;
 
 /// Replaces the log by that of a new cluster with the voter in `config`. Returns the new content of the storage, and the
 /// state machine, which the start then restores from that. This function blocks.
-pub(super) fn rebuild(
+pub(crate) fn rebuild(
     settings: &Settings,
     config: &ProtocolConfig,
     storage: Arc<dyn LogStorage>,
@@ -87,7 +87,7 @@ pub fn order_recovery(directory: &Path, node: &StoredNode) -> Result<(), String>
 
 /// Deletes a write-ahead log whose files an earlier release has begun to replace by those in
 /// `recover.log`. The backup has its data. This function blocks.
-pub(super) fn delete_half_replaced_log(data: &DataDirectory) -> io::Result<()> {
+pub(crate) fn delete_half_replaced_log(data: &DataDirectory) -> io::Result<()> {
     let new_log = data.join("recover.log");
     if !new_log.exists() || !data.join(BACKUP).exists() {
         return Ok(());

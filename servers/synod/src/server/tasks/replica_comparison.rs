@@ -15,13 +15,13 @@ use synod_core::{Clock as _, NodeId};
 use synod_monitor::Task;
 use synod_time::timeout;
 
-use super::event::Observer;
 use super::replica_repair;
-use super::replica_requests::{Members, compare, compare_without};
 use crate::durable;
 use crate::endpoint::Endpoint;
 use crate::engine::{Control, Options, QUICK, State, contained, hash};
 use crate::runtime::{fresh_seed, lock};
+use crate::server::peers::replica_requests::{Members, compare, compare_without};
+use crate::server::reporter::event::Observer;
 use crate::verification::Verification;
 
 /// The least ratio of the pause between two regular comparisons to the time for a digest.
@@ -35,7 +35,7 @@ const QUIET: Duration = Duration::from_millis(500);
 const UNREAD: Duration = Duration::from_hours(24);
 
 /// Does the work for comparisons and repairs until the node ends.
-pub(super) async fn run(members: Members<'_>, options: &Options, observer: &Observer) {
+pub(crate) async fn run(members: Members<'_>, options: &Options, observer: &Observer) {
     futures::join!(
         use_frozen_states(members),
         schedule(members, options.verify_every),

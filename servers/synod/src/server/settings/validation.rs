@@ -2,14 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::protocol::Protocol;
-use super::settings::Settings;
+use super::Settings;
 use crate::addresses::{Addresses, Names, check_tcp, parse_name, parse_names};
 use crate::error::StartError;
 use crate::membership::{Peers, Release, Setup};
+use crate::server::protocol::Protocol;
 
 /// Checks the settings of this crate, and returns those that concern the members.
-pub(super) fn check(settings: &Settings, release: Release) -> Result<Setup, StartError> {
+pub(crate) fn check(settings: &Settings, release: Release) -> Result<Setup, StartError> {
     settings.cluster.check()?;
     let (founders, peers) = match &settings.name {
         Some(name) => named(name, settings)?,
@@ -114,7 +114,7 @@ fn numbered(settings: &Settings) -> Result<Peers, StartError> {
 }
 
 /// Returns the listed names that found a new cluster, and an error for each other name.
-pub(super) fn founders(settings: &Settings, listed: &Names) -> Vec<Result<String, StartError>> {
+pub(crate) fn founders(settings: &Settings, listed: &Names) -> Vec<Result<String, StartError>> {
     let Some(list) = &settings.founders else {
         return listed.keys().cloned().map(Ok).collect();
     };

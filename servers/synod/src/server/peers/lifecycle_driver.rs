@@ -12,18 +12,18 @@ use synod_monitor::Task;
 use synod_node::stream::{ANY_NODE, HandshakeError, Refusal, TransportEvent};
 use synod_time::timeout_at;
 
-use super::directory;
-use super::event::{Event, Observer};
-use super::peer_links::Links;
+use super::links::Links;
 use super::peer_request::{PeerRequest, announcement_of};
-use super::reporter::Reporter;
-use super::settings::Settings;
-use super::shutdown_guard::InUse;
 use crate::cause::Cause;
 use crate::endpoint::Endpoint;
 use crate::files::DataDirectory;
 use crate::membership::{Announcement, Input, Lifecycle, Output, Reply, Step, Stop};
 use crate::runtime::{Runtime, lock};
+use crate::server::reporter::Reporter;
+use crate::server::reporter::event::{Event, Observer};
+use crate::server::settings::Settings;
+use crate::server::shutdown_guard::InUse;
+use crate::server::storage::data_directory;
 use crate::status::names;
 use crate::{durable, recovery_order};
 
@@ -31,7 +31,7 @@ use crate::{durable, recovery_order};
 const QUIET_TICKS: u32 = 10;
 
 /// The driver of a node's [`Lifecycle`].
-pub(super) struct Driver {
+pub(crate) struct Driver {
     lifecycle: Arc<Mutex<Lifecycle>>,
     io: Arc<Io>,
     reporter: Reporter,
@@ -49,7 +49,7 @@ struct Io {
 }
 
 impl Driver {
-    pub(super) fn new(
+    pub(crate) fn new(
         lifecycle: &Arc<Mutex<Lifecycle>>,
         links: &Arc<dyn Links>,
         runtime: &Runtime,
@@ -73,7 +73,7 @@ impl Driver {
 
     /// Runs until the log must start, and returns its first voters. With the `server` of that log,
     /// it runs until the node must stop.
-    pub(super) async fn run(
+    pub(crate) async fn run(
         &mut self,
         server: Option<&Arc<Endpoint>>,
     ) -> Result<Vec<NodeId>, Stop> {
@@ -113,8 +113,9 @@ impl Driver {
                     Output::Link(peer, address) => _ = io.links.set(peer, address),
                     Output::Unlink(peer) => io.links.remove(peer),
                     Output::Store(announcement) => {
-                        let write = io
-                            .write(move |data| directory::store_announcement(data, &announcement));
+                        let write = io.write(move |data| {
+                            data_directory::store_announcement(data, &announcement)
+                        });
                         self.attempt("members_file", write, Input::Stored);
                     }
                     Output::Change(step) => {
@@ -214,7 +215,7 @@ impl Io {
 }
 
 /// Returns the function that tells the machine when a peer follows another process with its id.
-pub(super) fn note_refusal(
+pub(crate) fn note_refusal(
     lifecycle: Arc<Mutex<Lifecycle>>,
     runtime: Runtime,
 ) -> impl Fn(&TransportEvent) {
@@ -228,7 +229,7 @@ pub(super) fn note_refusal(
 }
 
 /// Returns an observer that also tells the machine what the log reports about identities.
-pub(super) fn note_identity(
+pub(crate) fn note_identity(
     lifecycle: Arc<Mutex<Lifecycle>>,
     runtime: Runtime,
     next: Observer,

@@ -11,8 +11,8 @@ use synod_core::{NodeId, Role};
 use synod_node::stream::TransportEvent;
 use synod_node::{EventOrGap, Events, NodeError, NodeEvent};
 
-use super::protocol::identity_event;
 use crate::cause::{Cause, Wording};
+use crate::server::protocol::identity_event;
 use crate::verification::Verification;
 
 /// An event that an operator should be able to find in a log. Its text may call nodes by their ids;
@@ -43,10 +43,10 @@ pub enum Event {
 }
 
 /// The receiver of a server's events.
-pub(super) type Observer = Arc<dyn Fn(&Event) + Send + Sync>;
+pub(crate) type Observer = Arc<dyn Fn(&Event) + Send + Sync>;
 
 /// Passes on the events of the node that concern an operator.
-pub(super) async fn report(mut events: Events, observer: Observer) {
+pub(crate) async fn report(mut events: Events, observer: Observer) {
     // The roles since the last leader. A node without a quorum repeats them at each time-out.
     let mut roles: Vec<RoleChange> = Vec::new();
     while let Some(next) = events.next().await {
@@ -97,7 +97,7 @@ pub(super) async fn report(mut events: Events, observer: Observer) {
 
 impl Event {
     /// Returns the text, with the names that `wording` has.
-    pub(super) fn text(&self, wording: &Wording) -> String {
+    pub(crate) fn text(&self, wording: &Wording) -> String {
         let labels: Labels = wording.labels().clone();
         match self {
             Self::Role(RoleChange {

@@ -6,17 +6,17 @@ use futures::executor::block_on;
 use synod_core::StateMachine;
 use synod_node::backup::{RestoreOptions, RestoreReport};
 
-use super::builder::{ServerBuilder, adjusted};
-use super::event::Event;
-use super::protocol::Builders;
-use super::settings::Settings;
-use super::{directory, ignored_settings, own_storage, settings_check};
+use super::{data_directory, own_storage};
 use crate::durable::Durable;
 use crate::engine::{App, Engine, OnDisk};
 use crate::error::StartError;
 use crate::membership::Release;
 use crate::replicated::{Replicated, Typed};
 use crate::runtime::Runtime;
+use crate::server::builder::{ServerBuilder, adjusted, ignored_settings};
+use crate::server::protocol::Builders;
+use crate::server::reporter::event::Event;
+use crate::server::settings::{Settings, validation};
 use crate::system::for_owner_of;
 
 impl ServerBuilder {
@@ -97,7 +97,7 @@ fn fill_directory(
     options: RestoreOptions,
 ) -> Result<RestoreReport, StartError> {
     let mut settings = builder.settings;
-    let setup = settings_check::check(&settings, Release::default())?;
+    let setup = validation::check(&settings, Release::default())?;
     let mut announcement = setup.restored_announcement();
     settings.id = announcement.own.node;
     let (id, data, voters) = (settings.id, &settings.data, &announcement.view.voters);
@@ -123,16 +123,16 @@ fn fill_directory(
     let backup = backup.map_err(StartError::Restore)?;
     announcement.key = Some(backup.genesis.cluster.0);
     let record = || {
-        directory::Markers::new(&settings.cluster, builder.storage.is_some()).record(data)?;
-        directory::store_announcement(data, &announcement).map_err(failed)
+        data_directory::Markers::new(&settings.cluster, builder.storage.is_some()).record(data)?;
+        data_directory::store_announcement(data, &announcement).map_err(failed)
     };
 
     let mut report = if let Some(storage) = &builder.storage {
-        directory::prepare(data, &settings.cluster, &settings.wording)?;
+        data_directory::prepare(data, &settings.cluster, &settings.wording)?;
         let found = block_on(storage.restore()).map_err(|it| StartError::Restore(it.into()))?;
         // A node that has only offered its id for a founding has no data.
-        let has_announcement = data.has(directory::MEMBERS).map_err(failed)?
-            && !directory::read_announcement(data).is_some_and(|it| it.is_waiting());
+        let has_announcement = data.has(data_directory::MEMBERS).map_err(failed)?
+            && !data_directory::read_announcement(data).is_some_and(|it| it.is_waiting());
         if has_announcement || found.state.is_some() || found.snapshot.is_some() {
             let why = "it or its storage has data; a restore needs both empty";
             return Err(StartError::directory(data, why));
@@ -144,14 +144,14 @@ fn fill_directory(
         let report = backup.copy(|record| block_on(storage.write(record.into())));
         report.map_err(StartError::Restore)?
     } else {
-        directory::clear_if_unused(path, settings.wal.clone()).map_err(failed)?;
+        data_directory::clear_if_unused(path, settings.wal.clone()).map_err(failed)?;
         let report = backup.fill(path, settings.wal.clone());
         let report = report.map_err(StartError::Restore)?;
         record()?;
         report
     };
 
-    report.labels = directory::stored_wording(data).labels().clone();
+    report.labels = data_directory::stored_wording(data).labels().clone();
     let new = settings.protocol.as_str();
     if let Some(old) = report.backup.protocol.as_deref().filter(|it| *it != new) {
         settings.report(&Event::Warning(format!(

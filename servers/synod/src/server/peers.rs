@@ -1,0 +1,7 @@
+//! What a server exchanges with its peers outside of the log.
+
+pub(super) mod command_compatibility;
+pub(super) mod lifecycle_driver;
+pub(super) mod links;
+pub(super) mod peer_request;
+pub(super) mod replica_requests;
