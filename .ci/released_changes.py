@@ -8,9 +8,9 @@ A test is unchanged if today's tree has its function, and all support code of th
 - the programs of its package, and the library if that is not published;
 - the entries of the manifests that select tests and features.
 
-Comments and visibility do not count. Neither does a further module, a further test in a `trials!` list, or a further feature
-that only adds items. A further item counts as changed, since it may hide another one. Names are compared as words, so a test
-that only seems to use a changed item runs, too.
+Comments, visibility and `allow(deprecated)` do not count. Neither does a further module, a further test in a `trials!` list,
+or a further feature that only adds items. A further item counts as changed, since it may hide another one. Names are compared
+as words, so a test that only seems to use a changed item runs, too.
 """
 
 import re
@@ -328,4 +328,4 @@ def without_source(name: str, entry: object) -> object:
 
 
 def code(file: Path) -> str:
-    return COMMENT.sub("", file.read_text())
+    return released_items.ALLOW_DEPRECATED.sub("", COMMENT.sub("", file.read_text()))

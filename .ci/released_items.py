@@ -7,6 +7,9 @@ from dataclasses import dataclass, field
 # Comments, texts and characters, whose brackets do not count; the brackets; and the end of a line.
 TOKEN = re.compile(r"""//[^\n]*|/\*.*?\*/|\b[bc]?r(\#*)".*?"\1|"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])'|#!\[|[][(){};\n]""", re.DOTALL)
 
+# A line that only silences a warning, which the tests of a release do not get either.
+ALLOW_DEPRECATED = re.compile(r'^ *#!?\[allow\(deprecated, reason = "[^"\n]*"\)\]\n', re.MULTILINE)
+
 ATTRIBUTES = re.compile(r"(?:#\[.*?\] *\n)*", re.DOTALL)
 VISIBILITY = re.compile(r"^pub(\(\w+\))? ")
 DEFINITION = re.compile(r"(?:const |async )*(?:fn|const|static|struct|enum|type|trait|macro_rules!) (\w+)")
@@ -65,7 +68,7 @@ def without_comments(text: str) -> str:
 
 def parse(text: str) -> list[Item]:
     """Returns the item in a text of `split`. A `use` gives one item for each path."""
-    text = without_comments(text)
+    text = ALLOW_DEPRECATED.sub("", without_comments(text))
     rest = ATTRIBUTES.sub("", text, count=1)
     attributes, code = text.removesuffix(rest), VISIBILITY.sub("", rest)
     is_private = code == rest

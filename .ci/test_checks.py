@@ -155,6 +155,9 @@ class ReleasedChanges(unittest.TestCase):
             ("", "dev/testkit/src/net.rs", "pub fn", "pub fn new() {}\npub fn"),
             ("", "p/Cargo.toml", "[dev-dependencies]", '[[test]]\nname = "new"\n[dev-dependencies]\nnew = "1"'),
             ("", "p/tests/it/a.rs", "#[test]", "\n/// A comment.\n#[test]"),
+            ("", self.MAIN, "mod a;", '#![allow(deprecated, reason = "old")]\nmod a;'),
+            ("", "p/src/options.rs", "const", '#[allow(deprecated, reason = "old")]\nconst'),
+            ("one", "p/tests/it/a.rs", "fn one", '#[allow(deprecated, reason = "old")]\n#[ignore]\nfn one'),
             ("", self.MAIN, "mod b;\n", "mod b;\nmod new;\n"),
             ("", self.MAIN, "    b::two,\n", "    b::two,\n    new::three,\n"),
         ]:
