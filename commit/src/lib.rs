@@ -1,11 +1,11 @@
-#![doc = include_str!("../README.md")]
-//!
 //! # Where to start
 //!
 //! - [`outbox`] sends messages that have committed with your data, by a [`Relay`](outbox::Relay).
 //! - [`saga`] runs steps with compensations.
 //! - [`xa`] commits one transaction over several databases, by a [`Manager`](xa::Manager).
 //! - [`protocol`] has two-phase commit and Paxos Commit as state machines.
+//!
+#![doc = include_str!("../README.md")]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 #![no_std]
 #![warn(clippy::std_instead_of_alloc, clippy::std_instead_of_core)]

@@ -1,5 +1,3 @@
-#![doc = include_str!("../README.md")]
-//!
 //! # Where to start
 //!
 //! - [`Ring`] is the default rule, and [`Placement`] the trait of all rules. They locate a
@@ -8,6 +6,8 @@
 //!   out.
 //! - [`partition`] divides keys by ranges or lists, and [`balance`] chooses a node for each
 //!   request.
+//!
+#![doc = include_str!("../README.md")]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 #![no_std]
 #![warn(clippy::std_instead_of_alloc, clippy::std_instead_of_core)]

@@ -1,11 +1,11 @@
-#![doc = include_str!("../README.md")]
-//!
 //! # Where to start
 //!
 //! - On tokio, `Locks::start` returns [`Locks`]. Elsewhere, [`open`] returns them with the
 //!   [`Renewals`] that you run. [`Locks::acquire`] returns a [`Held`] lock.
 //! - A resource checks the holder's [`Fence`], for example with a [`HighWater`].
 //! - For a store of your own, implement [`synod_store::Store`] and run [`conform`] on it.
+//!
+#![doc = include_str!("../README.md")]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 #![no_std]
 #![warn(clippy::std_instead_of_alloc, clippy::std_instead_of_core)]

@@ -1,10 +1,10 @@
-#![doc = include_str!("../README.md")]
-//!
 //! # Where to start
 //!
 //! - [`Quorum::majority`] and its neighbours build a [`Quorum`]. [`Expr`] is any other formula.
 //! - [`RaftQuorums`], [`PaxosQuorums`] and [`ReadWriteQuorums`] prove that quorums intersect.
 //! - [`Tally`] counts answers, and [`ReadWriteQuorums::plan`] calculates load and capacity.
+//!
+#![doc = include_str!("../README.md")]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 #![no_std]
 #![warn(clippy::std_instead_of_alloc, clippy::std_instead_of_core)]

@@ -1,11 +1,11 @@
-#![doc = include_str!("../README.md")]
-//!
 //! # Where to start
 //!
 //! - [`Config::builder`] has the settings, and [`Zab::new`] starts a node.
 //! - The loop calls the methods of [`Machine`](synod_core::Machine), and the application those of
 //!   [`ReplicatedLog`](synod_core::ReplicatedLog).
 //! - [`Message`] is what peers exchange, and [`Event`] what the application learns.
+//!
+#![doc = include_str!("../README.md")]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 #![no_std]
 #![warn(clippy::std_instead_of_alloc, clippy::std_instead_of_core)]

@@ -1,11 +1,11 @@
-#![doc = include_str!("../README.md")]
-//!
 //! # Where to start
 //!
 //! - [`Cache::builder`] returns the [`Builder`] of a cache that threads and tasks share.
 //!   [`Cache::get_or_spawn`] reads through it.
 //! - [`LocalCache`] has one owner, and takes the time as an argument.
 //! - [`Versioned`] and [`Leased`] keep the caches of several nodes coherent.
+//!
+#![doc = include_str!("../README.md")]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 #![no_std]
 #![warn(clippy::std_instead_of_alloc, clippy::std_instead_of_core)]

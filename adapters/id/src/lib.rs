@@ -1,11 +1,11 @@
-#![doc = include_str!("../README.md")]
-//!
 //! # Where to start
 //!
 //! - [`Seats::take`] returns a [`Snowflake`] generator for a [`Layout`], and its [`Refills`].
 //! - [`Segments::take`] returns a [`Counter`].
 //! - Both reserve their ids in a [`Store`], and implement [`IdSource`].
 //! - [`Generator`] makes Snowflake ids without a clock or I/O, also in `no_std`.
+//!
+#![doc = include_str!("../README.md")]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 #![no_std]
 #![warn(clippy::std_instead_of_alloc, clippy::std_instead_of_core)]

@@ -1,13 +1,13 @@
-// A program in the README needs `synod-redis`, which depends on this crate. The package could not
-// build it, so `examples/job/tests/readmes/lib.rs` tests the README.
-#![cfg_attr(not(doctest), doc = include_str!("../README.md"))]
-//!
 //! # Where to start
 //!
 //! - A [`Quota`] describes a rate. [`Limiter`] enforces one rate, and [`KeyedLimiter`] one for each
 //!   client. [`Bucket`] and [`Keyed`] do the same with the time as an argument.
 //! - [`distributed`] shares a limit among processes.
 //! - [`breaker`], [`retry`], [`deadline`] and [`concurrency`] protect the calls to a dependency.
+//!
+// A program in the README needs `synod-redis`, which depends on this crate. The package could not
+// build it, so `examples/job/tests/readmes/lib.rs` tests the README.
+#![cfg_attr(not(doctest), doc = include_str!("../README.md"))]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 #![no_std]
 #![warn(clippy::std_instead_of_alloc, clippy::std_instead_of_core)]

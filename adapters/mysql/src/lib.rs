@@ -1,10 +1,10 @@
-#![doc = include_str!("../README.md")]
-//!
 //! # Where to start
 //!
 //! - [`MySqlXa`] is the resource manager for [`synod_commit::xa`].
 //! - A transaction sends its statements through a [`MySqlBranch`].
 //! - [`outbox`] and [`saga`] have the tables for the transactions of sqlx.
+//!
+#![doc = include_str!("../README.md")]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 // `xa` implements `ResourceManager`, on which `examples/bank` tests the manager. `outbox` repeats

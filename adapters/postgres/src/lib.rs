@@ -1,5 +1,3 @@
-#![doc = include_str!("../README.md")]
-//!
 //! # Where to start
 //!
 //! - [`PostgresLocks`] is the store of locks. It needs the [`LockTables`], and a [`Connector`] or
@@ -7,6 +5,8 @@
 //! - [`FenceExt::check`] checks a fence in your transaction.
 //! - [`outbox`], [`saga`] and [`xa`] are for `synod-commit`. [`XaLogTable`] has the log of XA.
 //! - [`ChangeLog`] is for `synod-cache`.
+//!
+#![doc = include_str!("../README.md")]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 // `locks` repeats `LockState` in PL/pgSQL, so that one call of the hidden `Store::decide_locks`

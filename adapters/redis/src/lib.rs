@@ -1,11 +1,11 @@
-#![doc = include_str!("../README.md")]
-//!
 //! # Where to start
 //!
 //! - Pass [`RedisLocks`] or [`RedLock`] to [`synod_lock::open`].
 //! - [`LockSettings`] has their prefix and quarantine.
 //! - [`RedisLimits`] is the store of distributed rate limiters.
 //! - [`driver`] connects by the crate `redis`. For another driver, implement [`Connection`].
+//!
+#![doc = include_str!("../README.md")]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 // `lock` and `limit` repeat `LockState` and the meters of `synod-limit` in Lua, and tests compare

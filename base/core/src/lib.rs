@@ -1,5 +1,3 @@
-#![doc = include_str!("../README.md")]
-//!
 //! # Where to start
 //!
 //! - An application implements [`StateMachine`]. With [`Sessions`] and a [`Client`], each of its
@@ -7,6 +5,8 @@
 //! - A protocol implements [`Machine`], and a log also [`ReplicatedLog`].
 //! - A storage implements [`Storage`], and a network [`Transport`]. [`conform`] tests both, and
 //!   [`mem`] has both in memory.
+//!
+#![doc = include_str!("../README.md")]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 #![no_std]
 #![warn(clippy::std_instead_of_alloc, clippy::std_instead_of_core)]

@@ -1,6 +1,9 @@
-#![doc = include_str!("../README.md")]
+//! # Where to start
 //!
-//! A [`Task`] reports background work, and [`QueuedStderr`] writes a log without waiting for its reader.
+//! - A [`Task`] reports background work.
+//! - [`QueuedStderr`] writes a log without waiting for its reader.
+//!
+#![doc = include_str!("../README.md")]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 mod series;

@@ -1,11 +1,11 @@
-#![doc = include_str!("../README.md")]
-//!
 //! # Where to start
 //!
 //! - [`Node::from_config`] starts a log with your [`StateMachine`] in an [`Environment`], and
 //!   returns the [`Handle`] for proposals and reads. [`Driver`] runs any other machine.
 //! - [`wal`] is the storage, [`stream`] the transport, and [`clock`] has the clocks.
 //! - [`client`] reaches a cluster from outside, and [`backup`] saves and restores one.
+//!
+#![doc = include_str!("../README.md")]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 // Each module imports only from those listed before it.

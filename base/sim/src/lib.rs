@@ -1,11 +1,11 @@
-#![doc = include_str!("../README.md")]
-//!
 //! # Where to start
 //!
 //! - Implement [`SystemUnderTest`], and for a replicated log also [`LogUnderTest`].
 //! - A [`Simulation`] runs it with an [`Application`] or a [`Scenario`], and a [`Campaign`] runs
 //!   many seeds.
 //! - [`linear`] checks a [`history`] of clients, also one from a real cluster.
+//!
+#![doc = include_str!("../README.md")]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 // - `world`, `subject`, `disk` and `device` are the platform, which runs any `Machine`.

@@ -1,9 +1,9 @@
-#![doc = include_str!("../README.md")]
-//!
 //! # Where to start
 //!
 //! - A [`Store`] reads and writes a [`Record`], or fails with a [`StoreError`].
 //! - [`MemoryStore`] and [`FileStore`] are stores, and [`conform::check`] tests your own.
+//!
+#![doc = include_str!("../README.md")]
 #![no_std]
 #![warn(clippy::std_instead_of_alloc, clippy::std_instead_of_core)]
 #![cfg_attr(docsrs, feature(doc_cfg))]

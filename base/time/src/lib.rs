@@ -1,10 +1,10 @@
-#![doc = include_str!("../README.md")]
-//!
 //! # Where to start
 //!
 //! - [`Instant`] is the time that state machines take as an argument.
 //! - [`SystemClock`] is a [`TimeSource`], which reads the time.
 //! - [`TokioClock`] is a [`Clock`], which also sleeps.
+//!
+#![doc = include_str!("../README.md")]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 #![no_std]
 #![warn(clippy::std_instead_of_alloc, clippy::std_instead_of_core)]

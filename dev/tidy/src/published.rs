@@ -176,23 +176,22 @@ pub(crate) fn changelogs(tree: &Tree) -> Vec<String> {
     complaints
 }
 
-/// One text for both, whose examples are tested. Only definitions of links may precede it.
+/// One text for both, whose examples are tested. Only "Where to start" precedes it.
 pub(crate) fn readme_is_docs(tree: &Tree) -> Vec<String> {
     let mut complaints = Vec::new();
     for package in tree.published() {
         let path = package.path("src/lib.rs");
-        let is_text = |line: &&str| {
-            let is_definition = line.starts_with("//! [") && line.contains("]: ");
-            !is_definition && *line != "//!" && !line.starts_with("// ")
-        };
-        let first = tree.text(&path).and_then(|text| text.lines().find(is_text));
+        let text = tree.text(&path).unwrap_or_default();
+        let first = text.lines().find(|line| !line.starts_with("//"));
         let wanted = match package.name() {
             // `examples/job` tests this README, whose programs need a crate that depends on it.
             "synod-limit" => r#"#![cfg_attr(not(doctest), doc = include_str!("../README.md"))]"#,
             _ => r#"#![doc = include_str!("../README.md")]"#,
         };
-        if first != Some(wanted) {
-            complaints.push(format!("{path} does not begin with its README"));
+        if !text.starts_with("//! # Where to start\n") || first != Some(wanted) {
+            complaints.push(format!(
+                "{path} does not begin with where to start and its README"
+            ));
         }
     }
     complaints

@@ -1,10 +1,10 @@
-#![doc = include_str!("../README.md")]
-//!
 //! # Where to start
 //!
 //! - [`Gossip`] runs a node, and reports each [`Change`] of its [`Member`]s.
 //! - [`Keys`] authenticate packets, and [`Network`] replaces UDP.
 //! - [`machine`] has the protocol without I/O, and [`detector`] has failure detectors as values.
+//!
+#![doc = include_str!("../README.md")]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 #![no_std]
 #![warn(clippy::std_instead_of_alloc, clippy::std_instead_of_core)]

@@ -1,10 +1,10 @@
-#![doc = include_str!("../README.md")]
-//!
 //! # Where to start
 //!
 //! - [`Server`] runs a node, and [`Values`] reads and writes. [`Copies`] has N, W and R.
 //! - [`Versions`] is the answer to a read, and [`Level`] the guarantee of a session.
 //! - [`machine`] is a node without I/O. [`register`] and [`committed`] stand alone.
+//!
+#![doc = include_str!("../README.md")]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 #![no_std]
 #![warn(clippy::std_instead_of_alloc, clippy::std_instead_of_core)]

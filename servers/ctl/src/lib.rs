@@ -1,9 +1,9 @@
-#![doc = include_str!("../README.md")]
-//!
 //! # Where to start
 //!
 //! - [`Program`] runs the commands as a part of your own program.
 //! - [`synod::Admin`] has the same operations as calls.
+//!
+#![doc = include_str!("../README.md")]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 // The commands use only `synod`: `Admin` for a running cluster, `lock`, and its readers for files.
@@ -32,6 +32,8 @@ mod system;
 mod text;
 mod top;
 
-pub use directory::{OpenStorage, protocol_of};
+pub use directory::OpenStorage;
+#[doc(hidden)]
+pub use directory::protocol_of;
 pub use dump::Describe;
 pub use program::Program;

@@ -1,10 +1,10 @@
-#![doc = include_str!("../README.md")]
-//!
 //! # Where to start
 //!
 //! - [`TestServer`] is a server for your tests.
 //! - [`Keeper::start`] runs a server in your program from a [`Config`], or returns an [`Error`].
 //! - [`migration`] moves the data of a ZooKeeper in and out.
+//!
+#![doc = include_str!("../README.md")]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 // The machine of `synod-zookeeper` runs on a `synod::Server`, behind the one mutex of `shared`.

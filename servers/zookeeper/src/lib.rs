@@ -1,5 +1,3 @@
-#![doc = include_str!("../README.md")]
-//!
 //! # Where to start
 //!
 //! - [`Server`] is the logic of one server, with the settings in a [`Config`].
@@ -7,6 +5,8 @@
 //! - [`wire`] has the messages that clients and servers exchange.
 //! - [`files`] reads and writes ZooKeeper's snapshots and logs.
 //! - `ZooKeeperLocks` runs `synod-lock` on any ZooKeeper, with the feature `zookeeper-client`.
+//!
+#![doc = include_str!("../README.md")]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 #![no_std]
 #![warn(clippy::std_instead_of_alloc, clippy::std_instead_of_core)]

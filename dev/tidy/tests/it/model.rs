@@ -64,8 +64,9 @@ The manual has [a page][io].
     )
 }
 
-const LIB: &str = r#"#![doc = include_str!("../README.md")]
+const LIB: &str = r#"//! # Where to start
 //! See [`Bytes`], [an item](crate::Bytes#a/b) and [the web](https://example.org/).
+#![doc = include_str!("../README.md")]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 #![no_std]
 pub use bytes::Bytes;
@@ -159,7 +160,7 @@ tokio = { version = \"1\", optional = true }
     tree.put("servers/synod/manual", "");
     let front = format!("[manual]: https://{MANUAL}/index.html\n");
     tree.put("servers/synod/README.md", front);
-    let own_link = format!("//! [manual]: crate::manual\n{LIB}");
+    let own_link = format!("{LIB}//! [manual]: crate::manual\n");
     tree.put("servers/synod/src/lib.rs", own_link);
     let words = "// todo! dbg! #[ignore]\nfn my_todo() { \"unimplemented!()\"; }\n";
     tree.put("base/core/src/words.rs", words);

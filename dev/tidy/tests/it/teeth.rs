@@ -472,6 +472,11 @@ const CASES: &[Case] = &[
     ),
     (
         "the README is the crate documentation",
+        |tree| replace(tree, "base/core/src/lib.rs", "Where to start", "History"),
+        "does not begin with where to start",
+    ),
+    (
+        "the README is the crate documentation",
         |tree| tree.put("base/core/src/lib.rs", "//! Mine.\n#![no_std]\n"),
         "base/core/src/lib.rs",
     ),
