@@ -26,9 +26,6 @@ const MAX_TRIED: u32 = 1024;
 /// The most by which a wait after a restore grows if the store's time is ahead of this clock.
 const MAX_SKEW: Duration = Duration::from_mins(1);
 
-/// The shortest pause during the wait after a restore. The store counts that time in steps.
-const RESTORE_PAUSE: Duration = Duration::from_millis(100);
-
 /// The settings of [`Seats`](super::Seats).
 #[derive(Clone)]
 pub(super) struct Settings {
@@ -158,7 +155,7 @@ impl Seat {
         loop {
             match self.update_lease(worker, &decide).await? {
                 Ok(outcome) => return Ok(outcome),
-                Err(Delay::For(rest)) => self.wait(rest.max(RESTORE_PAUSE), task).await,
+                Err(Delay::For(rest)) => self.wait(rest, task).await,
                 Err(Delay::Unknown) => break,
             }
         }
