@@ -34,7 +34,8 @@ pub struct LogLimits {
     pub log_bytes: usize,
     /// The number of entries before a snapshot that stay in the log, so that a follower which is
     /// slightly behind needs no snapshot. Default: 10,000. A driver may keep fewer to save space on
-    /// its disk, or more for a large state; see [`StorageLimit`](super::StorageLimit).
+    /// its disk; see [`StorageLimit`](super::StorageLimit). `synod-node` keeps more for a large
+    /// state.
     pub retained_entries: u64,
     /// The most reads that wait for an answer. Default: 10,000.
     pub pending_reads: usize,

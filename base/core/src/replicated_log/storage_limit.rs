@@ -14,6 +14,7 @@ pub struct StorageLimit {
     /// The log also keeps all entries after this one, if
     /// [`retained_entries`](super::LogLimits::retained_entries) has its default and the retention
     /// is not [`Retention::Nothing`].
+    #[doc(hidden)]
     pub needed_after: Option<LogIndex>,
 }
 
