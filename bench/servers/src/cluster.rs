@@ -214,6 +214,7 @@ impl Node {
         }))
     }
 
+    #[allow(deprecated, reason = "it runs numbered nodes")]
     fn server(&self, name: &str, all: &[Self], data: PathBuf) -> ServerBuilder {
         Server::builder(name, self.id)
             .peers(list(all, |node| node.peer))

@@ -68,6 +68,8 @@ async fn until_signal(arguments: &[&str]) -> Result {
 async fn run(arguments: &[&str]) -> Result {
     match arguments {
         ["demo", words @ ..] => demo::run(options(words)?).await,
+        // A new program turns on `BuiltIn::Store` instead, and uses `client.store()`.
+        #[allow(deprecated, reason = "its existing clusters keep their data")]
         ["store", name, peers, clients, directory, flags @ ..] => {
             let node = match (name.parse(), flags) {
                 (Err(_), [] | ["--join"]) => Server::named("bank", *name).join(!flags.is_empty()),

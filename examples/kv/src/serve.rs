@@ -60,6 +60,7 @@ async fn serve(
     ended.map_err(|error| format!("node {id} has ended: {error}"))
 }
 
+#[allow(deprecated, reason = "numbered nodes keep working")]
 fn configure(args: &ServeArgs) -> Result<ServerBuilder, String> {
     let cluster = ClusterId(args.cluster_id);
     let label = args.node.to_string();

@@ -56,6 +56,7 @@ async fn backend(target: &Target) -> Result<LogLocks, String> {
         Err(ServerError::Unusable(why)) => why,
         Err(ServerError::Unreachable(why) | ServerError::Unknown(why)) => return Err(why),
     };
+    #[allow(deprecated, reason = "such clusters still run")]
     let connected = lock::connect(target.builder.clone()).await;
     connected.map_err(|error| match error {
         _ if error.kind() == FailureKind::PermissionDenied => refusal,

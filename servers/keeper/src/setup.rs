@@ -121,6 +121,7 @@ fn announce_times(config: &Config) {
 /// A standalone server is a cluster of one numbered node, which takes a name when it gets a list.
 pub(crate) fn on_disk(config: &Config) -> Result<ServerBuilder, Error> {
     let cluster = config::cluster(config.protocol);
+    #[allow(deprecated, reason = "standalone servers have stored the id 1")]
     let builder = if config.members.is_empty() {
         // A tunnel without a handler is a network on which nothing listens.
         Server::builder(cluster, 1)

@@ -208,6 +208,7 @@ async fn operate(site: &Site, server: &Server<Stock>) -> Outcome {
     Ok(())
 }
 
+#[allow(deprecated, reason = "numbered nodes keep working")]
 async fn numbered_nodes(mut site: Site) -> Outcome {
     let mut servers = Vec::new();
     for id in 1..=3 {
@@ -227,6 +228,7 @@ async fn numbered_nodes(mut site: Site) -> Outcome {
     restore(recover(&site)?).await
 }
 
+#[allow(deprecated, reason = "numbered nodes keep working")]
 fn numbered_settings(site: &Site, id: u64) -> synod::ServerBuilder {
     let peers = site.peers(|id| id);
     let client_address = site.client_address(id);
@@ -255,6 +257,7 @@ async fn replace_a_node(site: &Site) -> Outcome<Server<Stock>> {
     Ok(server)
 }
 
+#[allow(deprecated, reason = "numbered nodes keep working")]
 fn recover(site: &Site) -> Outcome<std::path::PathBuf> {
     let directory = site.path(1);
     let backup_file = site.path("recovered.backup");

@@ -6,6 +6,7 @@
 //!
 //! The argument is the length of a turn in milliseconds. All nodes run in this process, on TCP and
 //! on the disk of the temporary directory. Threads and processor time are measured on Linux.
+#![allow(deprecated, reason = "it measures the separate clusters, too")]
 #![allow(clippy::print_stdout, reason = "a program")]
 
 use std::error::Error;

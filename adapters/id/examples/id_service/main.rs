@@ -6,6 +6,9 @@
 //!
 //! Without arguments, the program starts three nodes on this machine, kills the leader, starts it
 //! again, and checks that no id repeats.
+//!
+//! In a new program, turn on `BuiltIn::Store` instead of starting on `Records`, and pass
+//! `client.store()`. That store also repeats no id after a restore.
 #![allow(clippy::print_stdout, reason = "an application")]
 
 mod demo;
@@ -30,6 +33,7 @@ impl Kind for Order {
 }
 
 #[tokio::main(flavor = "current_thread")]
+#[allow(deprecated, reason = "its existing clusters keep their data")]
 async fn main() -> Outcome {
     let arguments = Vec::from_iter(std::env::args().skip(1));
     let (name, peers, directory, address, flag) = match &arguments[..] {

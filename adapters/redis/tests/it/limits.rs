@@ -180,6 +180,7 @@ async fn waits_after_charges(store: impl Store) -> Vec<Error> {
     waits
 }
 
+#[allow(deprecated, reason = "numbered nodes keep working")]
 pub(crate) async fn one_trace_gives_equal_answers_in_three_stores() {
     let redis = Redis::start().await;
     let clock = ManualClock::new();

@@ -44,6 +44,7 @@ impl Site {
             .clients
             .split(',')
             .find_map(|it| it.strip_prefix(&prefix));
+        #[allow(deprecated, reason = "the counts need fixed ids")]
         let node = Server::builder("count", id).peers(&self.peers).found(true);
         let node = node.clients(own.ok_or("the node has no port for clients")?);
         let node = node.data(self.directory.join(id.to_string()));

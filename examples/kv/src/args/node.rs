@@ -49,6 +49,7 @@ impl NodeArgs {
 impl Node {
     pub(crate) fn builder(&self, cluster: ClusterId) -> ServerBuilder {
         match self {
+            #[allow(deprecated, reason = "numbered nodes keep working")]
             Self::Numbered(id, peers) => Server::builder(cluster, id.0).peers(address_list(peers)),
             Self::Named(name, peers) => Server::named(cluster, name).peers(peers),
         }

@@ -1,4 +1,5 @@
 //! The rate of the replicated database, and of a local one with the same commands and batches.
+#![allow(deprecated, reason = "it runs numbered nodes")]
 
 use std::cell::Cell;
 use std::path::Path;

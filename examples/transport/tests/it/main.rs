@@ -44,6 +44,7 @@ async fn serves(serve: fn(TcpListener) -> App, network: Tunnel, sum: impl AsyncF
     let peers = String::from_iter((1..).zip(&hosts).map(|(id, it)| format!("{id}={},", it.1)));
     let host = |id: u64| &hosts[usize::try_from(id).unwrap() - 1];
     let start = |id: u64| {
+        #[allow(deprecated, reason = "numbered nodes keep working")]
         let node = Server::builder("sum", id).peers(&peers).found(true);
         host(id)
             .0

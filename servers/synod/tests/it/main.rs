@@ -1,4 +1,5 @@
 //! Servers and clients in one process, on real directories and loopback TCP.
+#![allow(deprecated, reason = "existing clusters must keep working")]
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 mod check;

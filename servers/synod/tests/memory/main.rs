@@ -2,6 +2,7 @@
 //!
 //! Some tests need hundreds of connections. This harness lets them report themselves as ignored if
 //! the process may not open so many files.
+#![allow(deprecated, reason = "existing clusters must keep working")]
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 #[allow(dead_code, unused_imports, reason = "`it` uses the rest")]

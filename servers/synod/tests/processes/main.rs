@@ -1,5 +1,6 @@
 //! The tests of clusters that wait for many elections, restarts and time-outs:
 //! `cargo test -p synod --test processes`.
+#![allow(deprecated, reason = "existing clusters must keep working")]
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 mod admin;

@@ -1,4 +1,5 @@
 //! The speed of locks on each store, and beside the locks that a user would take instead.
+#![allow(deprecated, reason = "it measures a cluster only for locks")]
 
 mod contender;
 mod contention;

@@ -66,6 +66,7 @@ impl OnTables for DiskMap {
 }
 
 #[tokio::main]
+#[allow(deprecated, reason = "it runs numbered nodes")]
 pub async fn serve(id: &str, peers: &str, clients: &str, kind: &[&str]) -> synod_bench::Result {
     let server = Server::builder(CLUSTER, id.parse()?).peers(peers);
     let mut server = server.clients(clients).data("db").found(true);
