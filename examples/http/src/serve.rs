@@ -38,6 +38,8 @@ pub struct Settings {
     pub http: BTreeMap<String, String>,
     /// The address at which this node accepts `synod-ctl` and other clients of synod.
     pub clients: Option<String>,
+    /// Whether empty nodes found a cluster only at `synod-ctl init`.
+    pub waits_for_init: bool,
     /// Whether the cluster exists, so that an empty directory never founds another one.
     pub join: bool,
 }
@@ -72,7 +74,10 @@ pub async fn serve(settings: Settings) -> Result<(), Error> {
 
     let monitor = Arc::new(Monitor::new(name));
     let observer = Arc::clone(&monitor);
-    let mut builder = node.builder().join(settings.join);
+    let mut builder = node
+        .builder()
+        .wait_for_init(settings.waits_for_init)
+        .join(settings.join);
     if let Some(address) = settings.clients {
         builder = builder.clients(address);
     }
