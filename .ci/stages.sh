@@ -227,7 +227,7 @@ deny() {
     "$work/deny/bin/cargo-deny" --locked check "$@"
 }
 
-# The figures of the documents are those of docs/results/figures.json.
+# The figures of the documents are those of bench/results/figures.json.
 stage_figures() {
     cargo compare --check
 }

@@ -1,5 +1,5 @@
 //! The whole loop around Raft, without a runtime: messages as bytes, links, a snapshot, a restart
-//! and a change of the members. `docs/using/own-loop.md` explains it.
+//! and a change of the members. `raft/docs/own-loop.md` explains it.
 //!
 //! `cargo run -p synod-raft --example by_hand`
 #![allow(clippy::print_stdout, reason = "an example shows what it does")]

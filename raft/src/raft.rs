@@ -1,6 +1,6 @@
 //! The role of a node, and the transitions between roles.
 //!
-//! `docs/internals/replica.md` explains `node.replica` and the traits of `Node`.
+//! `dev/docs/replica.md` explains `node.replica` and the traits of `Node`.
 
 use alloc::boxed::Box;
 

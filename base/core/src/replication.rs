@@ -5,7 +5,7 @@
 //!
 //! [The shared core of the logs]: https://docs.rs/synod/latest/synod/manual/internals/replica/index.html
 
-// That page is `docs/internals/replica.md`. These are the hidden parts:
+// That page is `dev/docs/replica.md`. These are the hidden parts:
 //
 // | part | what it does |
 // |---|---|

@@ -194,7 +194,7 @@ pub(crate) fn quotations(tree: &Tree) -> Vec<String> {
             "servers/synod/examples/guide.rs",
         ),
         (
-            "docs/operating/numbered.md",
+            "docs/reference/numbered.md",
             "servers/synod/examples/guide.rs",
         ),
         ("docs/operating/tls.md", "servers/synod/examples/guide.rs"),
@@ -207,17 +207,17 @@ pub(crate) fn quotations(tree: &Tree) -> Vec<String> {
             "servers/synod/tests/processes/effects.rs",
         ),
         (
-            "docs/using/outbox.md",
+            "commit/docs/outbox.md",
             "adapters/postgres/tests/it/outbox/page.rs",
         ),
         (
-            "docs/using/sagas.md",
+            "commit/docs/sagas.md",
             "adapters/postgres/tests/it/saga/page.rs",
         ),
         ("docs/using/services.md", "examples/http/examples/shop.rs"),
-        ("docs/using/xa.md", "examples/bank/tests/it/page.rs"),
+        ("commit/docs/xa.md", "examples/bank/tests/it/page.rs"),
         (
-            "docs/using/replication.md",
+            "leaderless/replicate/docs/replication.md",
             "leaderless/replicate/examples/manual.rs",
         ),
         (
@@ -225,14 +225,14 @@ pub(crate) fn quotations(tree: &Tree) -> Vec<String> {
             "examples/transport/tests/it/page.rs",
         ),
         (
-            "docs/using/own-io.md",
+            "base/node/docs/own-io.md",
             "base/node/examples/own_io/cluster.rs",
         ),
         (
             "docs/using/groups.md",
             "servers/synod/tests/processes/shards.rs",
         ),
-        ("docs/using/own-loop.md", "raft/examples/by_hand.rs"),
+        ("raft/docs/own-loop.md", "raft/examples/by_hand.rs"),
         ("docs/using/durable.md", "examples/sqlite/src/lib.rs"),
         ("docs/using/tables.md", "servers/synod/examples/tables.rs"),
         (

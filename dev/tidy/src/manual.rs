@@ -85,7 +85,7 @@ pub(crate) fn named_pages(tree: &Tree) -> Vec<String> {
         for (path, text) in tree.files(&readme, "").chain(tree.files(&sources, ".rs")) {
             for (number, line) in text.lines().map(str::trim_start).enumerate() {
                 let is_comment = line.starts_with("///") || line.starts_with("//!");
-                let is_shown = path == readme || (is_comment && !line.contains("`docs/internals/"));
+                let is_shown = path == readme || (is_comment && !line.contains("`dev/docs/"));
                 if is_shown && line.contains("`docs/") {
                     let number = number + 1;
                     complaints.push(format!("{path}:{number}: link to the page in {MANUAL}"));

@@ -15,7 +15,7 @@ use crate::signals::Signal;
 use crate::store::{Cluster, NODES};
 use crate::tellers::{Journal, Teller};
 
-/// The time within which a branch that a fault has left prepared must end (`docs/using/xa.md`).
+/// The time within which a branch that a fault has left prepared must end (`commit/docs/xa.md`).
 const RECOVERY_TIME: Duration = LEASE.saturating_mul(3);
 const TIME_LIMIT: Duration = Duration::from_secs(90);
 

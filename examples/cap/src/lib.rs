@@ -1,5 +1,5 @@
 //! What each kind of replication loses in a fault: one script of crashes and partitions, run in
-//! the simulator over primary-backup, N/W/R and Raft. `docs/internals/cap.md` discusses the result.
+//! the simulator over primary-backup, N/W/R and Raft. `examples/cap/docs/cap.md` discusses the result.
 
 pub mod judge;
 pub mod operation;

@@ -1,5 +1,5 @@
 //! Runs the script over all systems, and prints a table for each fault. With the path of
-//! `docs/internals/cap.md` as its argument, the program also replaces the tables in that page.
+//! `examples/cap/docs/cap.md` as its argument, the program also replaces the tables in that page.
 #![allow(clippy::print_stdout, reason = "the tables are the result")]
 
 use std::error::Error;

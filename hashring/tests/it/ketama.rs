@@ -88,7 +88,7 @@ fn keys_are_where_the_real_programs_have_put_them() {
     }
 }
 
-/// Builds a ring as `docs/using/memcached.md` says.
+/// Builds a ring as `hashring/docs/memcached.md` says.
 fn recorded_ring(kind: &str, servers: &str) -> Ketama {
     let servers = (0..).zip(servers.split(", ")).map(|(id, server)| {
         let (name, weight) = server.split_once('=').unwrap_or((server, "1"));

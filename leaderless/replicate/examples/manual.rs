@@ -1,4 +1,4 @@
-//! The steps of `docs/using/replication.md`, on four nodes in one process.
+//! The steps of `leaderless/replicate/docs/replication.md`, on four nodes in one process.
 #![allow(clippy::print_stdout, reason = "the export")]
 
 use std::error::Error;

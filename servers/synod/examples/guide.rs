@@ -1,5 +1,5 @@
 //! The code of `docs/using/guide.md` and `docs/operating/backup.md`, with all nodes in one process.
-//! The code of `docs/operating/numbered.md` is at the end. `tidy` checks that these pages quote
+//! The code of `docs/reference/numbered.md` is at the end. `tidy` checks that these pages quote
 //! this file.
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "an application")]
 

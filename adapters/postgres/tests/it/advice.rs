@@ -10,8 +10,8 @@ use crate::outbox::support::{add, drain, fail, inbox, install, payloads};
 use crate::support::*;
 
 const README: &str = include_str!("../../README.md");
-const OUTBOX: &str = include_str!("../../../../docs/using/outbox.md");
-const SAGAS: &str = include_str!("../../../../docs/using/sagas.md");
+const OUTBOX: &str = include_str!("../../../../commit/docs/outbox.md");
+const SAGAS: &str = include_str!("../../../../commit/docs/sagas.md");
 
 const STOP: Verdict = Verdict::DeadLetter(AfterDeadLetter::StopKey);
 

@@ -172,7 +172,7 @@ pub(crate) async fn the_statements_for_operators_delete_only_their_rows(server: 
     execute(server, &(XaLogTable::default().schema() + grant)).await;
 
     // A lost log is replaced while its copy exists. In a pattern, `_` would match any character.
-    let page = include_str!("../../../../docs/using/xa.md");
+    let page = include_str!("../../../../commit/docs/xa.md");
     let delete = excerpt(page, "DELETE FROM synod_xa_log", "`").replace("orders", "eu_orders");
     execute(server, &delete).await;
     execute(server, &delete.replace("synod_xa_log", "synod_locks")).await;

@@ -60,10 +60,10 @@ struct Options {
     /// Only writes the page of FILE
     #[arg(long, group = "action")]
     redraw: bool,
-    /// Only copies the parts from FILE to docs/results/figures.json, and rewrites the documents
+    /// Only copies the parts from FILE to bench/results/figures.json, and rewrites the documents
     #[arg(long, group = "action")]
     publish: bool,
-    /// Only checks that the documents agree with docs/results/figures.json
+    /// Only checks that the documents agree with bench/results/figures.json
     #[arg(long, group = "action")]
     check: bool,
     /// Options of a single part, which `cargo compare PART -- --help` lists

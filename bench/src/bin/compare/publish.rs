@@ -9,7 +9,7 @@ use synod_bench::{Result, ensure, fill_document};
 
 use crate::{WORKSPACE, read_if_present};
 
-const FIGURES: &str = "docs/results/figures.json";
+const FIGURES: &str = "bench/results/figures.json";
 
 /// Commits the named parts of a run, or all, to the documents. After an error, no file has changed.
 pub fn publish(json: &Path, names: &[String]) -> Result {

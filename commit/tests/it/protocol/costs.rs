@@ -1,10 +1,10 @@
-//! The table of costs in `docs/results/commit.md`.
+//! The table of costs in `bench/results/commit.md`.
 
 use super::cases::cases;
 
 #[test]
 fn the_table_has_the_counted_costs() {
-    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/results/commit.md");
+    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../bench/results/commit.md");
     let page = std::fs::read_to_string(page).unwrap();
     let rows = cases().map(|case| {
         let cost = case.transactions()();

@@ -1,4 +1,4 @@
-//! The program of `docs/using/xa.md`.
+//! The program of `commit/docs/xa.md`.
 #![allow(
     dead_code,
     reason = "the test passes the URLs of its servers instead of calling `main`"

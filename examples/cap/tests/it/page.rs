@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::process::Command;
 
-const PAGE: &str = include_str!("../../../../docs/internals/cap.md");
+const PAGE: &str = include_str!("../../../../examples/cap/docs/cap.md");
 
 const BACKUP: &str = "Crash of a backup";
 const CRASH: &str = "Crash of the leader";
@@ -120,7 +120,7 @@ fn the_command_renews_the_tables_and_finds_the_same_as_the_page() {
     for (name, row) in published {
         assert!(
             is_near(row, measured[&name]),
-            "{name:?} is now {:?}: run `cargo run -p synod-cap -- docs/internals/cap.md`",
+            "{name:?} is now {:?}: run `cargo run -p synod-cap -- examples/cap/docs/cap.md`",
             measured[&name]
         );
     }

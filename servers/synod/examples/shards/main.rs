@@ -1,4 +1,4 @@
-//! A sharded key-value service, in which each shard is a Raft group. `docs/using/shards.md`
+//! A sharded key-value service, in which each shard is a Raft group. `servers/synod/examples/shards.md`
 //! explains it, and `cargo run -p synod --example shards` runs its demonstration.
 //!
 //! | file | has |

@@ -1,4 +1,4 @@
-//! The program of `docs/using/sagas.md`.
+//! The program of `commit/docs/sagas.md`.
 #![allow(
     dead_code,
     reason = "the test passes the URL of its server instead of calling `main`"
