@@ -88,10 +88,10 @@ mod verification;
 pub mod watch;
 mod wire;
 
-// `build.rs` makes the module `manual` from the pages. No program can name it, and the blocks of
-// Rust in it are not doctests, because they quote files that are compiled.
+// No program can name the manual. The blocks of Rust in it are not doctests, because they quote
+// files that are compiled.
 #[cfg(all(doc, not(doctest)))]
-include!(concat!(env!("OUT_DIR"), "/manual.rs"));
+pub mod manual;
 
 pub use addresses::{AddressError, Addresses};
 pub use admin::{Admin, AdminError, Uninformed};
