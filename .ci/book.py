@@ -4,6 +4,7 @@ algorithms below `tour/`. The site is `target/book/site`.
     python3 .ci/book.py          builds the site
     python3 .ci/book.py serve    builds it, and serves it on a free port of this machine
     python3 .ci/book.py check    builds it, checks its links, and searches it in a browser
+    python3 .ci/book.py pages    only writes the pages of `synod::manual`, which its package needs
 """
 
 import argparse
@@ -23,20 +24,25 @@ from typing import Any
 
 import book_check
 import book_contents
-from book_links import DOCS_RS, SCHEDULES, Book, Crate, localise
+from book_links import DOCS_RS, SCHEDULES, Book, Crate, Module, localise, modules_of_pages
 
 ROOT = Path(__file__).resolve().parent.parent
 MDBOOK = "0.5"
+ALGORITHMS = "repository/examples/tour/docs/index.html"
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("action", nargs="?", choices=["serve", "check"])
+    parser.add_argument("action", nargs="?", choices=["serve", "check", "pages"])
     parser.add_argument("--rustdoc", type=Path, metavar="DIR", help="take this output of rustdoc, instead of building it")
     parser.add_argument("--tour", type=Path, metavar="DIR", help="take these pages of synod-tour, instead of writing them")
     arguments = parser.parse_args()
 
-    site = build(arguments.rustdoc, arguments.tour)
+    metadata = json.loads(run("cargo", "metadata", "--no-deps", "--format-version=1"))
+    write_modules(published(metadata))
+    if arguments.action == "pages":
+        return 0
+    site = build(metadata, arguments.rustdoc, arguments.tour)
     print(f"The site is in {site}", flush=True)
     if arguments.action == "serve":
         with served(site) as address, contextlib.suppress(KeyboardInterrupt):
@@ -50,8 +56,18 @@ def main() -> int:
     return 0
 
 
-def build(rustdoc: Path | None, tour: Path | None) -> Path:
-    metadata = json.loads(run("cargo", "metadata", "--no-deps", "--format-version=1"))
+def write_modules(crates: list[Crate]) -> None:
+    for page in modules_of_pages(ROOT):
+        # With the ending of Markdown, `tidy` would check these copies.
+        file = ROOT / f"servers/synod/manual/{page}.txt"
+        text = Module(ROOT, crates, page).text()
+        # After a write, cargo runs rustdoc again.
+        if not file.exists() or file.read_text("utf-8") != text:
+            file.parent.mkdir(parents=True, exist_ok=True)
+            file.write_text(text, "utf-8")
+
+
+def build(metadata: dict[str, Any], rustdoc: Path | None, tour: Path | None) -> Path:
     target = Path(metadata["target_directory"])
     # First, so that a missing program is reported before the long steps.
     mdbook = find_mdbook(target / "book/tools")
@@ -98,9 +114,10 @@ def find_mdbook(tools: Path) -> str | Path:
 
 def document() -> None:
     """Runs rustdoc as the stage `doc` does, but a warning of a later Rust does not stop a reader."""
-    as_on_docs_rs = {"RUSTDOC": str(ROOT / ".ci/rustdoc.sh"), "RUSTDOCFLAGS": "--cfg docsrs"} if os.name == "posix" else {}
-    options = ["--workspace", "--no-deps", "--all-features", "--lib", "--config=profile.dev.package.synod.debug=1"]
-    run("cargo", "doc", *options, SYNOD_WATCH_MANUAL="1", **as_on_docs_rs)
+    environment = {"RUSTDOCFLAGS": "--cfg synod_manual"}
+    if os.name == "posix":
+        environment = {"RUSTDOC": str(ROOT / ".ci/rustdoc.sh"), "RUSTDOCFLAGS": "--cfg docsrs --cfg synod_manual"}
+    run("cargo", "doc", "--workspace", "--no-deps", "--all-features", "--lib", **environment)
 
 
 def published(metadata: dict[str, Any]) -> list[Crate]:
@@ -133,14 +150,14 @@ def copy_tour(tour: Path, site: Path) -> None:
     """Copies the viewer. Each run gets links to the book, to the other runs and to its schedule."""
     (site / "tour").mkdir()
     index = (tour / "index.html").read_text("utf-8")
-    back = '<p><a href="../algorithms/index.html">The manual</a></p>'
+    back = f'<p><a href="../{ALGORITHMS}">The manual</a></p>'
     (site / "tour/index.html").write_text(index.replace("<main>", f"<main>{back}", 1), "utf-8")
     for schedule in (ROOT / SCHEDULES).glob("*/*.txt"):
         folder = site / "tour" / schedule.parent.name
         folder.mkdir(exist_ok=True)
         shutil.copy(schedule, folder)
         html = (tour / folder.name / f"{schedule.stem}.html").read_text("utf-8")
-        links = f'<a href="../../algorithms/index.html">The manual</a> · <a href="../index.html">All runs</a> · <a href="{schedule.name}">The text of this schedule</a>'
+        links = f'<a href="../../{ALGORITHMS}">The manual</a> · <a href="../index.html">All runs</a> · <a href="{schedule.name}">The text of this schedule</a>'
         (folder / f"{schedule.stem}.html").write_text(re.sub("<b>synod</b>", rf"\g<0> · {links}", html, count=1), "utf-8")
 
 

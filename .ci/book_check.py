@@ -24,11 +24,13 @@ from book_links import locate
 SEARCHES = {
     "fencing token": "glossary.html#fencing-token",
     "restoring a backup": "operating/backup.html",
-    "replacing zookeeper": "operating/zookeeper.html",
-    "index_gap": "operating/backup.html",
+    "replacing zookeeper": "repository/servers/keeper/docs/zookeeper.html",
+    "index_gap": "reference/restore-cases.html",
     "redlock quarantine": "repository/adapters/redis/index.html",
 }
 FIRST_RESULTS = 5
+# Here the page must be the first result, because the steps for another crate would mislead an operator.
+URGENT_SEARCHES = {"lost disk": "operating/replacing.html"}
 
 # In seconds. The stage runs at the lowest priority, beside the tests.
 PATIENCE = 900
@@ -106,23 +108,23 @@ def in_browser(site: str) -> list[str]:
         browser.evaluate("document.querySelector('#mdbook-search-toggle').click()")
         # The click loads the index.
         browser.wait_until("window.search.index && !document.querySelector('.searching')")
-        complaints = [it for words, page in SEARCHES.items() if (it := search(browser, site, words, page))]
+        complaints = [it for words, page in (SEARCHES | URGENT_SEARCHES).items() if (it := search(browser, site, words, page))]
         # No page has this word. A result would be that of an earlier search.
         if not search(browser, site, "qzxwvkj", ""):
             complaints.append("the search has found a word that no page has")
 
-        browser.open(f"{site}using/locks.html")
+        browser.open(f"{site}repository/lock/docs/locks.html")
         browser.follow('main a[href$="struct.Locks.html"]')
         browser.wait_until("document.querySelector('.rustdoc h1')?.textContent.includes('Locks')")
 
-        browser.open(f"{site}algorithms/raft.html")
+        browser.open(f"{site}repository/examples/tour/docs/raft.html")
         browser.wait_until("[...document.querySelectorAll('main img')].every(it => it.naturalWidth > 0)")
         browser.follow("main a:has(img)")
         browser.wait_until("document.querySelector('#nodes')?.children.length > 0")
         step = browser.evaluate("document.querySelector('#slider').value")
         browser.evaluate("document.querySelector('#forward').click()")
         browser.wait_until(f"document.querySelector('#slider').value > {step}")
-        browser.follow('header a[href$="algorithms/index.html"]')
+        browser.follow('header a[href$="tour/docs/index.html"]')
 
         foreign = [it for it in browser.requests if not it.startswith((site, "data:", "blob:"))]
         return complaints + browser.exceptions + [f"the site has requested {it}" for it in foreign]
@@ -136,7 +138,7 @@ def search(browser: "Browser", site: str, words: str, page: str) -> str | None:
     browser.wait_until(f"document.querySelector('#mdbook-searchresults-header').textContent.includes({json.dumps(words)})")
     found = browser.evaluate("[...document.querySelectorAll('#mdbook-searchresults a')].map(it => it.href)")
     results = [re.sub(r"\?[^#]*", "", it.removeprefix(site)) for it in found[:FIRST_RESULTS]]
-    if any(it.startswith(page) for it in results):
+    if any(it.startswith(page) for it in (results[:1] if words in URGENT_SEARCHES else results)):
         return None
     return f"the search for '{words}' should find {page}, and finds {results}"
 

@@ -11,9 +11,10 @@ import posixpath
 import re
 import sys
 
-from book_links import LINK, REFERENCE, Book, locate
+from book_links import CONTENTS, LINK, REFERENCE, Book, locate
 
-CONTENTS = "docs/README.md"
+# Both have the heading "synod".
+TITLES = {"README.md": "Overview of the crates", "servers/synod/README.md": "synod, the replicated service"}
 # Each further page is in the first group whose pattern matches its path.
 GROUPS = {
     "Examples": r"examples/(?!tour/).*\.md",
@@ -48,7 +49,7 @@ class Summary:
             sys.exit(f"{CONTENTS} has no link to {', '.join(forgotten)}")
 
     def add_others(self) -> None:
-        self.lines += ["\n# Reference\n", f"- [The crates]({REFERENCE})"]
+        self.lines += ["\n# Crates and other files\n", f"- [The crates]({REFERENCE})"]
         for crate in self.book.crates:
             self.place(f"{crate.folder}/README.md", 1)
             self.place(f"{crate.folder}/CHANGELOG.md", 2)
@@ -65,8 +66,9 @@ class Summary:
             return
         self.unplaced.remove(page)
         heading = re.search(r"(?m)^# (.+)", self.book.pages[page])
-        self.lines.append(f"{'  ' * depth}- [{heading[1] if heading else page}]({self.book.chapter(page)})")
-        if re.fullmatch(r"docs/.+/README\.md", page):
+        title = TITLES.get(page, heading[1] if heading else page)
+        self.lines.append(f"{'  ' * depth}- [{title}]({self.book.chapter(page)})")
+        if page != CONTENTS and page.endswith("/README.md") and page in self.book.manual():
             for child in self.linked(self.text(page), page):
                 if posixpath.dirname(child) == posixpath.dirname(page):
                     self.place(child, depth + 1)

@@ -1,5 +1,5 @@
-"""Prepares the pages of the book. Their links are written for a git host, and here get their
-targets in the site:
+"""Rewrites the links of the pages, which are written for a git host. `Module` does so for
+`synod::manual` on docs.rs. `Book` gives them these targets in the site:
 
     a page of docs/                   that page
     the README of a published crate   the front page of its rustdoc
@@ -16,14 +16,20 @@ import posixpath
 import re
 import shutil
 import sys
+import urllib.parse
 from dataclasses import dataclass
-from pathlib import Path, PurePosixPath
+from pathlib import Path
 from typing import NamedTuple
 
+CONTENTS = "docs/README.md"
+MODULES = "servers/synod/src/manual.rs"
 SCHEDULES = "examples/tour/schedules"
 REFERENCE = "reference.md"
 COPIED = (".svg", ".png", ".json")
 LANGUAGES = {".rs": "rust", ".py": "python", ".yaml": "yaml", ".toml": "toml", ".service": "ini", ".sh": "sh"}
+
+# Rustdoc uses these anchors itself, and adds `-1` to that of such a heading.
+RESERVED = ("#fields", "#help", "#layout", "#search", "#settings", "#variants")
 
 # Code is matched too, so that a link inside of it is skipped.
 LINK = re.compile(
@@ -72,11 +78,10 @@ class Book:
         self.pages: dict[str, str] = {}
         self.copies: set[str] = set()
         self.items: dict[Crate, list[Item]] = {}
-        # The pages of docs/ by their directories in the rustdoc of `synod::manual`.
-        self.modules = {module_of(path): path for path in self.manual()}
+        self.modules = {module: path for path, module in modules_of_pages(root).items()}
 
     def manual(self) -> list[str]:
-        return sorted(it.relative_to(self.root).as_posix() for it in self.root.glob("docs/**/*.md"))
+        return sorted(self.modules.values())
 
     def add_all(self) -> None:
         """Adds the manual, the documents of the crates, and each file that these link to."""
@@ -236,6 +241,68 @@ class Book:
         return (self.address(page) if page else f"api/{path}") + (link["anchor"] or "")
 
 
+class Module:
+    """A page as a module of `synod::manual`. Addresses are relative to the root of rustdoc."""
+
+    def __init__(self, root: Path, crates: list[Crate], page: str) -> None:
+        self.root = root
+        self.crates = crates
+        self.page = page
+        self.modules = modules_of_pages(root)
+        # Rustdoc copies no files, so the pictures and settings that the page links to follow it.
+        self.appendix: dict[str, str] = {}
+
+    def text(self) -> str:
+        text = LINK.sub(self.rewrite, (self.root / self.page).read_text("utf-8"))
+        return text + "".join(f"\n## Appendix: `{name}`\n\n{content}\n" for name, content in self.appendix.items())
+
+    def rewrite(self, link: re.Match[str]) -> str:
+        if link["fence"]:
+            # Rustdoc takes a block without a language for Rust.
+            return re.sub(r"\A(\s*`+)\n", r"\1text\n", link[0])
+        if not link["target"] or "://" in link["target"]:
+            return link[0]
+        path, anchor = locate(link["target"], self.page)
+        if link["image"]:
+            return self.picture(link["text"], path)
+        anchor += "-1" if anchor in RESERVED else ""
+        target = anchor if link["target"].startswith("#") else self.resolve(path, anchor, link["text"])
+        return f"[{link['text']}]({target})" if target else f'<abbr title="{path} in the repository">{link["text"]}</abbr>'
+
+    def resolve(self, path: str, anchor: str, text: str) -> str | None:
+        """Returns the target of a link, or `None` if docs.rs does not show that file."""
+        here = f"{self.modules[self.page]}/index.html"
+        if path in self.modules:
+            return relative(f"{self.modules[path]}/index.html", here) + anchor
+        if path.endswith((".svg", ".png", ".yaml", ".service")):
+            return self.attach(path)
+        for crate in self.crates:
+            front = f"{crate.module}/index.html"
+            front = relative(front, here) if crate.name == "synod" else f"https://docs.rs/{crate.name}/latest/{front}"
+            if path == f"{crate.folder}/README.md":
+                return front + anchor
+            if not path.startswith(f"{crate.folder}/src/"):
+                continue
+            # A file does not tell the public path of an item, but the search of its crate finds it.
+            if item := re.fullmatch(r"`([\w:]+)`", text):
+                return f"{front}?search={item[1]}"
+            name = path.removeprefix(f"{crate.folder}/src/").removesuffix(".rs")
+            if re.search(rf"(?<!hidden\)\])\npub mod {name};", (self.root / crate.folder / "src/lib.rs").read_text("utf-8")):
+                return front.replace("index.html", f"{name}/index.html")
+        return None
+
+    def attach(self, path: str) -> str:
+        """Adds a file to the appendix, and returns its anchor there."""
+        file = self.root / path
+        is_picture = file.suffix in (".svg", ".png")
+        self.appendix[file.name] = self.picture(file.name, path) if is_picture else f"```text\n{file.read_text('utf-8')}```"
+        return f"#appendix-{file.name.replace('.', '')}"
+
+    def picture(self, text: str, path: str) -> str:
+        kind = "svg+xml" if path.endswith(".svg") else "png"
+        return f"![{text}](data:image/{kind},{urllib.parse.quote((self.root / path).read_bytes(), safe='/:=')})"
+
+
 def localise(book: Book, page: str, address: str) -> str:
     """Rewrites the links to docs.rs in a page of rustdoc, and links the files that `synod::manual` can only name."""
 
@@ -262,6 +329,15 @@ def relative(address: str, page: str) -> str:
     return posixpath.relpath(f"/{path}", f"/{posixpath.dirname(page)}") + sign + anchor
 
 
-def module_of(page: str) -> str:
-    path = PurePosixPath(page.replace("-", "_")).relative_to("docs")
-    return str("synod/manual" / (path.parent if path.name == "README.md" else path.with_suffix("")))
+def modules_of_pages(root: Path) -> dict[str, str]:
+    """Returns each page of the manual with the directory of its module in rustdoc."""
+    modules = {CONTENTS: "synod/manual"}
+    part = ""
+    for line in (root / MODULES).read_text("utf-8").splitlines():
+        if line.startswith("pub mod "):
+            part = line.split()[2]
+        elif line == "}":
+            part = ""
+        elif page := re.search(r'(?:page! \{ (\w+), |text!\()"(.+\.md)"', line):
+            modules[page[2]] = posixpath.normpath(f"synod/manual/{part}/{page[1] or ''}")
+    return modules

@@ -3,9 +3,9 @@
 // "Restoring a backup" is also a heading on the pages of synod-keeper and of numbered nodes. The page
 // for most readers must come first, so the pages that match here get a part of their score.
 const WEIGHTS = [
-  [/CHANGELOG|^reference|^results\/|^operating\/numbered/, 0.5],
-  [/^internals\/|^operating\/keeper/, 0.7],
-  [/^repository\//, 0.85],
+  [/CHANGELOG|^reference(\.html|\/numbered)|^repository\/bench\//, 0.4],
+  [/^repository\/(dev|leaderless|servers\/keeper)\//, 0.6],
+  [/^repository\/|^reference\//, 0.85],
 ];
 
 const unweighted = elasticlunr.Index.prototype.search;

@@ -25,9 +25,9 @@ ROOT = Path(__file__).resolve().parent.parent
 # The largest file that crates.io accepts.
 LIMIT_BYTES = 10 * 1024 * 1024
 
-# The files that each package needs. A checkout without symbolic links would lack the manual.
+# The files that each package needs. `book.py pages` writes the manual.
 NEEDED = ["CHANGELOG.md", "LICENSE-APACHE", "LICENSE-MIT", "README.md"]
-NEEDED_BY = {"synod": ["manual/README.md"]}
+NEEDED_BY = {"synod": ["manual/docs/README.md.txt"]}
 
 README_AS_TEST = '#![doc = include_str!("../README.md")]'
 DOC_COMMENT = re.compile(r"^ *//[/!] ?(.*)", re.MULTILINE)
@@ -79,6 +79,8 @@ def complaints(files: Files) -> Iterator[str]:
     for path in NEEDED + NEEDED_BY.get(name, []):
         if path not in files:
             yield f"{path} is missing"
+    if tables["package"].get("build"):
+        yield "it has a build script, which the build of each user would run"
 
     parts = [tables, *tables.get("target", {}).values()]
     available = {name, *(used for part in parts for kind in ("dependencies", "dev-dependencies") for used in part.get(kind, {}))}

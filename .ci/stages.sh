@@ -161,17 +161,12 @@ clippy_all() {
 
 # As docs.rs builds it. The marks of features are unstable, so rustdoc alone is allowed to use them.
 stage_doc() {
-    local programs page
+    local programs
     mapfile -t programs < <(packages documented)
+    python3 .ci/book.py pages
     # With an example, foreign crates have the features of the tests, and clippy has checked them.
-    # Another profile gives `synod` a run of its build script that no other stage shares, so the variable rebuilds nothing there.
-    SYNOD_WATCH_MANUAL=1 RUSTDOC=$PWD/.ci/rustdoc.sh RUSTDOCFLAGS='--cfg docsrs -D warnings' \
-        cargo doc --workspace --no-deps --all-features --config profile.dev.package.synod.debug=1 \
-        --lib "${programs[@]/#/--bin=}" --example outage
-    # Each page of the manual is a module of `synod`.
-    for page in $(cd docs && find . -name '*.md' | sed 's/\.md$//; s/README$//; s/-/_/g'); do
-        ls "$CARGO_TARGET_DIR/doc/synod/manual/$page/index.html" >/dev/null
-    done
+    RUSTDOC=$PWD/.ci/rustdoc.sh RUSTDOCFLAGS='--cfg docsrs --cfg synod_manual -D warnings' \
+        cargo doc --workspace --no-deps --all-features --lib "${programs[@]/#/--bin=}" --example outage
 }
 
 # The manual as a site: its links, and its search and viewer in a browser.
@@ -207,6 +202,7 @@ stage_no_std() {
 stage_package() {
     local names
     mapfile -t names < <(packages published)
+    python3 .ci/book.py pages
     CARGO_TARGET_DIR=$work/unverified cargo package --locked --allow-dirty --no-verify "${names[@]/#/--package=}"
     python3 .ci/packaged.py read "$work/unverified/package"
 }
@@ -349,6 +345,7 @@ stage_features() {
     local names
     mapfile -t names < <(packages published)
     cargo clippy "${names[@]/#/--package=}" --lib -- -D warnings
+    cargo clippy -p synod-ctl -- -D warnings
     cargo clippy -p synod-kv -- -D warnings
     cargo clippy -p synod-kv --no-default-features -- -D warnings
     cargo clippy -p synod --lib --no-default-features --features smol -- -D warnings

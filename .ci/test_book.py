@@ -6,7 +6,7 @@ from pathlib import Path
 
 import book_check
 import book_contents
-from book_links import Book, Crate, localise
+from book_links import MODULES, Book, Crate, Module, localise
 from test_checks import write
 
 HOST = "https://docs.rs"
@@ -18,6 +18,7 @@ def item(source: str) -> str:
 
 
 TREE = {
+    MODULES: 'pub mod using {\n    page! { own_io, "docs/using/own-io.md" }\n}\npage! { page, "docs/page.md" }\n',
     "docs/README.md": "# Manual\n\n## Using\n\n- Steps: [one](using/own-io.md)\n",
     "docs/using/own-io.md": "# Own I/O\n",
     "docs/pictures/raft/vote.svg": "",
@@ -26,6 +27,7 @@ TREE = {
     "lock/CHANGELOG.md": "# Changelog\n",
     "lock/examples/job.rs": "",
     "lock/src/client.rs": "",
+    "lock/src/lib.rs": "mod locks;\npub mod client;\n",
     "lock/src/locks.rs": "fn once_more() {}\nfn once() {}\n",
     "doc/src/synod_lock/client.rs.html": "",
     "doc/src/synod_lock/locks.rs.html": "",
@@ -62,6 +64,21 @@ class Pages(unittest.TestCase):
         ]:
             with self.subTest(text):
                 self.assertEqual(self.book(f"[{text}]({target})").pages["docs/page.md"], f"[{text}]({address})")
+
+    def test_each_kind_of_link_works_on_docs_rs(self) -> None:
+        lock = f"{HOST}/synod-lock/latest/synod_lock"
+        for page, expected in [
+            ("[a](using/own-io.md#settings)", "[a](../using/own_io/index.html#settings-1)"),
+            ("[a](../lock/README.md#limits)", f"[a]({lock}/index.html#limits)"),
+            ("[`Locks`](../lock/src/locks.rs)", f"[`Locks`]({lock}/index.html?search=Locks)"),
+            ("[a](../lock/src/client.rs)", f"[a]({lock}/client/index.html)"),
+            ("[a](../lock/src/locks.rs)", '<abbr title="lock/src/locks.rs in the repository">a</abbr>'),
+            ("[a](pictures/raft/vote.svg)", "[a](#appendix-votesvg)\n## Appendix: `vote.svg`\n\n![vote.svg](data:image/svg+xml,)\n"),
+            ("```\n[0](a)\n```", "```text\n[0](a)\n```"),
+        ]:
+            with self.subTest(page):
+                book = self.book(page)
+                self.assertEqual(Module(book.root, book.crates, "docs/page.md").text(), expected)
 
     def test_a_picture_of_a_run_opens_the_viewer(self) -> None:
         page = self.book("![A vote](pictures/raft/vote.svg)").pages["docs/page.md"]

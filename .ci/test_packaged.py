@@ -46,8 +46,12 @@ class Read(unittest.TestCase):
                 self.assertIn(wanted, found)
 
     def test_synod_needs_its_manual(self) -> None:
-        files = {**SOUND, "Cargo.toml": '[package]\nname = "synod"\n', "src/lib.rs": "", "manual": "../../docs"}
-        self.assertEqual(complaints(files), ["manual/README.md is missing"])
+        files = {**SOUND, "Cargo.toml": '[package]\nname = "synod"\n', "src/lib.rs": ""}
+        self.assertEqual(complaints(files), ["manual/docs/README.md.txt is missing"])
+
+    def test_no_package_has_a_build_script(self) -> None:
+        files = {**SOUND, "Cargo.toml": '[package]\nname = "synod-a"\nbuild = "build.rs"\n'}
+        self.assertIn("build script", complaints(files)[0])
 
     def test_a_large_package_is_found(self) -> None:
         with tempfile.TemporaryDirectory() as directory:
