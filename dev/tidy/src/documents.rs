@@ -92,9 +92,9 @@ fn anchor(heading: &str) -> String {
 /// The manual's table of contents links to each page. The results have a table of their own.
 pub(crate) fn contents(tree: &Tree) -> Vec<String> {
     let contents = tree.text("docs/README.md").unwrap_or_default();
-    tree.files("docs/", ".md")
-        .map(|(path, _)| path.trim_start_matches("docs/"))
-        .filter(|page| *page != "README.md" && !page.starts_with("results/"))
+    tree.files("", ".md")
+        .filter(|(path, _)| path.contains("docs/") && *path != "docs/README.md")
+        .map(|(path, _)| format!("../{path}").replace("../docs/", ""))
         .filter(|page| !contents.contains(&format!("]({page})")))
         .map(|page| format!("docs/README.md has no link to {page}"))
         .collect()

@@ -1,5 +1,5 @@
-//! The manual in rustdoc. The build script of `synod` makes a module of each page of `docs/`, and
-//! the other crates link to that module on docs.rs.
+//! The manual in rustdoc. `synod` has a module for each page, and the other crates link to that
+//! module on docs.rs.
 
 use crate::Tree;
 use crate::documents::has_heading;
@@ -8,29 +8,42 @@ use crate::readmes::definitions;
 /// The address of the module `manual`, without its scheme.
 const MANUAL: &str = "docs.rs/synod/latest/synod/manual/";
 
-/// The link through which the package of `synod` contains the pages.
-const LINK: &str = "servers/synod/manual";
+/// The file that gives each page its module.
+const MODULES: &str = "servers/synod/src/manual.rs";
 
-/// The package has the pages, and each page has a name of which the build script makes a module.
+/// Each page has a module, and each module has a page.
 pub(crate) fn pages(tree: &Tree) -> Vec<String> {
-    let is_plain = |name: &str| {
-        let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
-        name.starts_with(|c: char| c.is_ascii_lowercase()) && name.chars().all(is_allowed)
-    };
+    let modules = modules(tree);
     let mut complaints = Vec::new();
-    if tree.text(LINK).is_none() {
-        complaints.push(format!("{LINK} must be a symbolic link to docs/"));
-    }
-    for (path, _) in tree.files("docs/", ".md") {
-        let stem = path.trim_end_matches(".md");
-        if !stem.trim_end_matches("/README").split('/').all(is_plain) {
-            complaints.push(format!("{path}: use only a-z, 0-9 and `-` in its name"));
+    for (path, _) in tree.files("", ".md") {
+        let is_page = path.contains("docs/") || path.starts_with("bench/results/");
+        if is_page && !modules.iter().any(|(page, _)| *page == path) {
+            complaints.push(format!("{MODULES} has no `page!` for {path}"));
         }
-        if tree.files(&format!("{stem}/"), ".md").next().is_some() {
-            complaints.push(format!("{path} and the folder {stem} would be one module"));
+    }
+    for (page, _) in modules {
+        if tree.text(page).is_none() {
+            complaints.push(format!("{MODULES}: {page} is not there"));
         }
     }
     complaints
+}
+
+/// Returns each page with the folder of its module in rustdoc, such as `using/own_io/`.
+fn modules(tree: &Tree) -> Vec<(&str, String)> {
+    let mut modules = vec![("docs/README.md", String::new())];
+    let mut part = String::new();
+    for line in tree.text(MODULES).unwrap_or_default().lines() {
+        let words = line.split([' ', ',', '"']).filter(|word| !word.is_empty());
+        match Vec::from_iter(words)[..] {
+            ["pub", "mod", name, "{"] => part = format!("{name}/"),
+            ["}"] => part.clear(),
+            ["page!", "{", name, page, "}"] => modules.push((page, format!("{part}{name}/"))),
+            ["#![doc", "=", "text!(", page, _] => modules.push((page, part.clone())),
+            _ => {}
+        }
+    }
+    modules
 }
 
 /// The project has no public host, so a web address with its name would belong to a stranger. The
@@ -67,12 +80,8 @@ fn split_address(address: &str) -> Option<(&str, &str)> {
 
 /// Returns the text of the page that rustdoc writes into `folder`.
 fn page<'a>(tree: &'a Tree, folder: &str) -> Option<&'a str> {
-    let mut pages = tree.files("docs/", ".md");
-    let (_, text) = pages.find(|(path, _)| {
-        let stem = path.trim_start_matches("docs/").trim_end_matches(".md");
-        format!("{stem}/").replace("README/", "").replace('-', "_") == folder
-    })?;
-    Some(text)
+    let (path, _) = modules(tree).into_iter().find(|(_, it)| it == folder)?;
+    tree.text(path)
 }
 
 /// A reader of a published crate has no repository, and cannot open a page by its path. Only a
@@ -86,7 +95,7 @@ pub(crate) fn named_pages(tree: &Tree) -> Vec<String> {
             for (number, line) in text.lines().map(str::trim_start).enumerate() {
                 let is_comment = line.starts_with("///") || line.starts_with("//!");
                 let is_shown = path == readme || (is_comment && !line.contains("`dev/docs/"));
-                if is_shown && line.contains("`docs/") {
+                if is_shown && (line.contains("`docs/") || line.contains("/docs/")) {
                     let number = number + 1;
                     complaints.push(format!("{path}:{number}: link to the page in {MANUAL}"));
                 }

@@ -157,7 +157,8 @@ tokio = { version = \"1\", optional = true }
     }
     tree.put("docs/README.md", "[Your own I/O](using/own-io.md)\n");
     tree.put("docs/using/own-io.md", "## The storage\n");
-    tree.put("servers/synod/manual", "");
+    let modules = "pub mod using {\n    page! { own_io, \"docs/using/own-io.md\" }\n}\n";
+    tree.put("servers/synod/src/manual.rs", modules);
     let front = format!("[manual]: https://{MANUAL}/index.html\n");
     tree.put("servers/synod/README.md", front);
     let own_link = format!("{LIB}//! [manual]: crate::manual\n");

@@ -413,18 +413,13 @@ const CASES: &[Case] = &[
     ),
     (
         "each page becomes a module",
-        |tree| tree.remove("servers/synod/manual"),
-        "must be a symbolic link",
+        |tree| tree.remove("docs/using/own-io.md"),
+        "docs/using/own-io.md is not there",
     ),
     (
         "each page becomes a module",
-        |tree| tree.put("docs/using/2pc.md", ""),
-        "docs/using/2pc.md: use only",
-    ),
-    (
-        "each page becomes a module",
-        |tree| tree.put("docs/using.md", ""),
-        "would be one module",
+        |tree| tree.put("raft/docs/new.md", ""),
+        "no `page!` for raft/docs/new.md",
     ),
     (
         "published crates link to pages",
