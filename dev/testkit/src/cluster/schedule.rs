@@ -244,9 +244,7 @@ impl<P: Protocol> Cluster<P> {
 
     /// Moves the messages whose latency has passed to the network.
     fn arrive(&mut self) {
-        while self.in_transit.front().is_some_and(|it| it.0 <= self.now)
-            && let Some((_, arrived)) = self.in_transit.pop_front()
-        {
+        while let Some((_, arrived)) = self.in_transit.pop_front_if(|(at, _)| *at <= self.now) {
             self.network.push(arrived);
         }
     }
