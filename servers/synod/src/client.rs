@@ -34,6 +34,7 @@ pub use limits::LogLimits;
 #[cfg(feature = "lock")]
 pub(crate) use locks::Log as LockLog;
 #[cfg(feature = "lock")]
+#[allow(deprecated, reason = "existing clusters keep working")]
 pub use locks::connect;
 pub use raw::RawClient;
 pub(crate) use route::Route;

@@ -30,23 +30,9 @@
 //!
 //! # A cluster only for limits
 //!
-//! ```no_run
-//! use synod::limit::{LimitService, LogLimits, TokioClock};
-//! use synod::{Client, Server};
-//!
-//! # async fn run(name: &str) -> Result<(), Box<dyn std::error::Error>> {
-//! // On each of three servers:
-//! let node = Server::named("limits", name)
-//!     .peers("limits-0=a:7000, limits-1=b:7000, limits-2=c:7000")
-//!     .clients("0.0.0.0:7001")
-//!     .data("/var/lib/limits");
-//! let service = LimitService::start(node).await?;
-//!
-//! // In each client. A server's own process can use `service.server().client()` instead.
-//! let client = Client::connect("limits", "a:7001, b:7001, c:7001").await?;
-//! let store = LogLimits::new(client, TokioClock::new());
-//! # Ok(()) }
-//! ```
+//! This is deprecated for new clusters. A running one stays as it is, since no data moves over.
+//! Its servers pass their builder to [`LimitService::start`]. Its clients pass a
+//! [`Client`](crate::Client) of that cluster to [`LogLimits::new`].
 //!
 //! # Time
 //!
@@ -59,6 +45,7 @@
 
 mod service;
 
+#[allow(deprecated, reason = "existing clusters keep working")]
 pub use service::LimitService;
 pub use synod_limit::*;
 

@@ -44,23 +44,9 @@
 //!
 //! # A cluster only for locks
 //!
-//! ```no_run
-//! use synod::lock::{self, LockService, Locks};
-//! use synod::{ClientBuilder, Server};
-//!
-//! # async fn run(name: &str) -> Result<(), Box<dyn std::error::Error>> {
-//! // On each of three servers:
-//! let node = Server::named("locks", name)
-//!     .peers("locks-0=a:7000, locks-1=b:7000, locks-2=c:7000")
-//!     .clients("0.0.0.0:7001")
-//!     .data("/var/lib/locks");
-//! let service = LockService::start(node).await?;
-//!
-//! // In each client. A server's own process can use `service.backend()` instead.
-//! let backend = lock::connect(ClientBuilder::new("locks", "a:7001, b:7001, c:7001")).await?;
-//! let locks = Locks::start(backend)?;
-//! # Ok(()) }
-//! ```
+//! This is deprecated for new clusters. A running one stays as it is, since no data moves over.
+//! Its servers pass their builder to [`LockService::start`]. Its clients get their backend from
+//! [`connect`], or in a server's own process from [`LockService::backend`].
 //!
 //! A restored or recovered [`LockService`] has greater tokens, but may lack the latest leases. Wait
 //! for the longest time-to-live before you start it.
@@ -80,7 +66,9 @@ mod register;
 mod service;
 
 pub use register::RegisterLocks;
+#[allow(deprecated, reason = "existing clusters keep working")]
 pub use service::LockService;
 pub use synod_lock::*;
 
+#[allow(deprecated, reason = "existing clusters keep working")]
 pub use crate::client::connect;

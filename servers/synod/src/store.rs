@@ -40,22 +40,9 @@
 //!
 //! # A cluster only for records
 //!
-//! ```no_run
-//! use synod::store::Records;
-//! use synod::{Client, Server};
-//!
-//! # async fn run(name: &str) -> Result<(), Box<dyn std::error::Error>> {
-//! // On each of three servers:
-//! let node = Server::named("store", name)
-//!     .peers("store-0=a:7000, store-1=b:7000, store-2=c:7000")
-//!     .clients("0.0.0.0:7001")
-//!     .data("/var/lib/store");
-//! let server = node.start(Records::default()).await?;
-//!
-//! // In each client. A server's own process can use `server.client()` instead.
-//! let store: Client<Records> = Client::connect("store", "a:7001, b:7001, c:7001").await?;
-//! # Ok(()) }
-//! ```
+//! This is deprecated for new clusters. A running one stays as it is, since no data moves over.
+//! Its servers start with `Records::default()` as their state, and each `Client<Records>` of that
+//! cluster is a store.
 //!
 //! Such a cluster does not skip ahead after a restore, so ids and fencing tokens can repeat. Proceed
 //! as their manuals say for a lost store.

@@ -27,6 +27,10 @@ const REFUSED: Duration = Duration::from_secs(1);
 /// # Errors
 ///
 /// [`StartError`] for a bad setting, for a cluster that serves no locks, or after 10 s with the failure of each server.
+#[deprecated(
+    note = "for a new cluster, use `service(BuiltIn::Locks)` and `Client::locks`; \
+            a running cluster stays as it is, since no data moves over"
+)]
 pub async fn connect(servers: ClientBuilder) -> Result<LogLocks, StartError> {
     let probe = Log::Remote(servers.clone(), servers.clone().build_raw()?.into());
     match LogLocks::new(probe).names("", 0).await {

@@ -1,4 +1,5 @@
 //! The server of distributed limiters.
+#![allow(deprecated, reason = "existing clusters keep working")]
 
 use crate::builtin::limits::LimitState;
 use crate::error::StartError;
@@ -8,6 +9,10 @@ use crate::server::{Server, ServerBuilder};
 /// A running node of a cluster that stores the usage of limiters. Dropping it starts a graceful shutdown.
 #[derive(Debug)]
 #[must_use = "dropping a server shuts it down"]
+#[deprecated(
+    note = "for a new cluster, use `service(BuiltIn::Limits)` and `Client::limits`; \
+            a running cluster stays as it is, since no data moves over"
+)]
 pub struct LimitService {
     server: Server<LimitState>,
 }

@@ -33,8 +33,8 @@ const FORMAT: u8 = 1;
 /// - The storage of the driver is a [`Journal`](synod_core::journal::Journal) on the write-ahead log.
 /// - The store has [no clock](Record::now). A waiter replaces a failed holder after watching it for its time-to-live, and
 ///   [`Locks::once`](synod_lock::Locks::once) is refused.
-/// - Waiters poll, names cannot be listed, and each change takes two reads and a write. Prefer a
-///   [`LockService`](super::LockService) for contended locks.
+/// - Waiters poll, names cannot be listed, and each change takes two reads and a write. Prefer
+///   [`Client::locks`](crate::Client::locks) for contended locks.
 /// - Renewals depend on the driver, so run it on an executor that the application does not block.
 #[derive(Clone)]
 pub struct RegisterLocks(Arc<dyn Calls<CasPaxos>>);

@@ -1,4 +1,5 @@
 //! The lock server.
+#![allow(deprecated, reason = "existing clusters keep working")]
 
 use std::sync::Arc;
 
@@ -16,6 +17,10 @@ use crate::server::{Server, ServerBuilder, host};
 /// A running node of a cluster that serves locks. Dropping it starts a graceful shutdown.
 #[derive(Debug)]
 #[must_use = "dropping a server shuts it down"]
+#[deprecated(
+    note = "for a new cluster, use `service(BuiltIn::Locks)` and `Client::locks`; \
+            a running cluster stays as it is, since no data moves over"
+)]
 pub struct LockService {
     server: Server,
 }

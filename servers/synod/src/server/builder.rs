@@ -70,14 +70,6 @@ impl ServerBuilder {
         on_directory(self, DataDirectory { path, memory: None })
     }
 
-    /// Sets whether an empty directory founds a new cluster together with the peers. A directory with data is always
-    /// continued. Default: `false`, so that a wrong path or a missing mount is an error.
-    /// This is for numbered nodes. Named nodes found a cluster when all their directories are empty.
-    pub fn found(mut self, is_first_start: bool) -> Self {
-        self.settings.found = is_first_start;
-        self
-    }
-
     /// Sets whether this node never founds a cluster. On an empty directory it then waits until a
     /// running cluster has added it, and learns the members from there. Default: `false`.
     ///
@@ -227,14 +219,6 @@ impl ServerBuilder {
     /// its own host name to appear in the DNS.
     pub fn founder_timeout(mut self, timeout: Duration) -> Self {
         self.settings.founder_timeout = timeout;
-        self
-    }
-
-    /// Sets whether a majority of new nodes founds the cluster after the [`founder_timeout`](Self::founder_timeout)
-    /// even without the peer with the lowest id. If that peer has data, they found a second cluster. Default: `false`.
-    /// This is for numbered nodes.
-    pub fn founder_optional(mut self, is_optional: bool) -> Self {
-        self.settings.is_founder_optional = is_optional;
         self
     }
 
@@ -396,6 +380,26 @@ impl ServerBuilder {
         wrap: impl FnOnce(Wal) -> Box<dyn LogStorage> + Send + 'static,
     ) -> Self {
         self.wrap_storage = Some(Box::new(wrap));
+        self
+    }
+
+    /// Sets whether an empty directory founds a new cluster together with the peers. A directory with data is always
+    /// continued. Default: `false`, so that a wrong path or a missing mount is an error.
+    /// This is for numbered nodes. Named nodes found a cluster when all their directories are empty.
+    #[deprecated(note = "for a new cluster, use `Server::named` with `wait_for_init`; \
+                a running cluster stays as it is")]
+    pub fn found(mut self, is_first_start: bool) -> Self {
+        self.settings.found = is_first_start;
+        self
+    }
+
+    /// Sets whether a majority of new nodes founds the cluster after the [`founder_timeout`](Self::founder_timeout)
+    /// even without the peer with the lowest id. If that peer has data, they found a second cluster. Default: `false`.
+    /// This is for numbered nodes.
+    #[deprecated(note = "for a new cluster, use `Server::named` with `founders`; \
+                a running cluster stays as it is")]
+    pub fn founder_optional(mut self, is_optional: bool) -> Self {
+        self.settings.is_founder_optional = is_optional;
         self
     }
 }

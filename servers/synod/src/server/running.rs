@@ -50,18 +50,14 @@ pub(super) struct Running {
 }
 
 impl Server {
-    /// Returns a builder for the node `id` of a cluster. Both are stored in the data directory, and compared at each start.
-    pub fn builder(cluster: impl Into<Cluster>, id: u64) -> ServerBuilder {
-        builder::new(cluster.into(), NodeId(id), None)
-    }
-
     /// Returns a builder for a node that starts with the same settings every time, such as a pod with its host name.
     ///
     /// With data in its directory, the node continues. Without, it is a new node with a random id, and
     /// [`start`](ServerBuilder::start) waits, without a time-out, until one of these has happened:
     ///
     /// - All nodes in [`peers`](ServerBuilder::peers) are present and empty, and none has
-    ///   [`join(true)`](ServerBuilder::join). They found the cluster.
+    ///   [`join(true)`](ServerBuilder::join). They found the cluster. With
+    ///   [`wait_for_init`](ServerBuilder::wait_for_init), they also wait for an operator.
     /// - A running cluster has added the node. The leader does so by itself if a member with this name has lost its
     ///   volume; see [`replace_lost`](ServerBuilder::replace_lost).
     ///
@@ -80,6 +76,13 @@ impl Server {
         let network = Tunnel::new(move |_| async move { Err(io::Error::other(why)) });
         let node = Self::named(cluster, "standalone").data(data);
         node.peers("standalone=localhost:1").peer_network(network)
+    }
+
+    /// Returns a builder for the [numbered](crate::manual::operating::numbered) node `id` of a
+    /// cluster. Both are stored in the data directory, and compared at each start.
+    #[deprecated(note = "for a new cluster, use `Server::named`; a running cluster stays as it is")]
+    pub fn builder(cluster: impl Into<Cluster>, id: u64) -> ServerBuilder {
+        builder::new(cluster.into(), NodeId(id), None)
     }
 }
 

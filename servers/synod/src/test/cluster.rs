@@ -71,7 +71,8 @@ struct Host {
 }
 
 impl MemoryCluster {
-    /// Makes the cluster `test` with the voters 1 to `size`. No node runs yet.
+    /// Makes the cluster `test` with the numbered voters 1 to `size`. No node runs yet. For a
+    /// program with [`Server::named`], use [`named`](Self::named).
     #[must_use]
     pub fn new(size: u64) -> Self {
         Self {
@@ -111,6 +112,7 @@ impl MemoryCluster {
     /// [`restore`](ServerBuilder::restore) and [`Admin::recover`](crate::Admin::recover) need.
     pub fn node(&self, node: u64) -> ServerBuilder {
         let is_founder = (1..=self.size).contains(&node);
+        #[allow(deprecated, reason = "`new` makes numbered nodes")]
         let (builder, prefix) = if self.is_named {
             (Server::named(NAME, format!("node-{node}")), "node-")
         } else {

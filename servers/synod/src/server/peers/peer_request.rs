@@ -213,6 +213,7 @@ mod tests {
         let runtime = Runtime::current().unwrap();
         let mut rules = Rules::default();
         rules.release.version = version;
+        #[allow(deprecated, reason = "the golden bytes need a fixed id")]
         let builder = crate::Server::builder("test", 1)
             .peers("1=localhost:1")
             .data("unused");
