@@ -1,3 +1,13 @@
+//! # Where to start
+//!
+//! - The module [`manual`] has the guide and all other pages of the manual.
+//! - Implement [`Replicated`] for your state. [`encoding`] says how its types may change.
+//! - [`tables`] is for a state that is larger than memory, and [`durable`] for a database of your own.
+//! - [`test`](mod@test) has clusters for tests.
+//! - [`Server::named`] starts a node, and [`ClientBuilder`] connects a [`Client`] to a cluster.
+//! - [`Admin`] changes the members and takes backups.
+//! - [`ServerBuilder::service`] adds [`lock`]s, [`limit`]s and a [`store`] for ids to the same cluster.
+//!
 // The first definition of a link wins, so these replace the web addresses in the README.
 //! [glossary]: crate::manual::glossary
 //! [guarantees]: crate::manual::guarantees
@@ -8,16 +18,6 @@
 //! [tls]: crate::manual::operating::tls
 //!
 #![doc = include_str!("../README.md")]
-//!
-//! # Where to start
-//!
-//! - The module [`manual`] has the guide and all other pages of the manual.
-//! - Implement [`Replicated`] for your state. [`encoding`] says how its types may change.
-//! - [`tables`] is for a state that is larger than memory, and [`durable`] for a database of your own.
-//! - [`test`](mod@test) has clusters for tests.
-//! - [`Server::named`] starts a node, and [`ClientBuilder`] connects a [`Client`] to a cluster.
-//! - [`Admin`] changes the members and takes backups.
-//! - [`ServerBuilder::service`] adds [`lock`]s, [`limit`]s and a [`store`] for ids to the same cluster.
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 // Only this crate knows all protocols. Each module imports only from those listed before it.
