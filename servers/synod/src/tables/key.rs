@@ -5,7 +5,6 @@
 //! | an integer | big-endian, with the sign inverted |
 //! | a string or bytes | the bytes with `00` as `00 ff`, and then `00 00` |
 //! | an array of bytes | the bytes |
-//! | an option | `00`, or `01` and the value |
 //! | a tuple | its parts |
 
 use bytes::Bytes;
@@ -114,30 +113,6 @@ impl Key for String {
     }
 }
 
-impl Key for bool {
-    fn write(&self, out: &mut Vec<u8>) {
-        out.push(u8::from(*self));
-    }
-
-    fn read(input: &mut &[u8]) -> Option<Self> {
-        u8::read(input).filter(|it| *it <= 1).map(|it| it == 1)
-    }
-}
-
-impl<K: Key> Key for Option<K> {
-    fn write(&self, out: &mut Vec<u8>) {
-        self.is_some().write(out);
-        self.iter().for_each(|key| key.write(out));
-    }
-
-    fn read(input: &mut &[u8]) -> Option<Self> {
-        match bool::read(input)? {
-            true => K::read(input).map(Some),
-            false => Some(None),
-        }
-    }
-}
-
 macro_rules! numbers {
     ($($type:ident)*) => {$(
         impl Key for $type {
@@ -201,9 +176,9 @@ mod tests {
 
     #[test]
     fn keys_have_these_bytes() {
-        let key = ((1_u16, -2_i16), String::from("a\0b"), Some(true), [7_u8; 2]);
-        assert_eq!(bytes(&key), b"\0\x01\x7f\xfea\0\xffb\0\0\x01\x01\x07\x07");
-        assert_eq!(bytes(&(Bytes::new(), None::<u8>, ())), b"\0\0\0");
+        let key = ((1_u16, -2_i16), String::from("a\0b"), [7_u8; 2]);
+        assert_eq!(bytes(&key), b"\0\x01\x7f\xfea\0\xffb\0\0\x07\x07");
+        assert_eq!(bytes(&(Bytes::new(), ())), b"\0\0");
         assert_eq!(bytes(&LogIndex(9)), b"\0\0\0\0\0\0\0\x09");
     }
 
@@ -230,6 +205,6 @@ mod tests {
         let number = |rng: &mut Rng| i16::from_be_bytes([byte(rng), byte(rng)]);
         assert_order(|rng| (text(rng), text(rng)));
         assert_order(|rng| (text(rng), byte(rng), number(rng)));
-        assert_order(|rng| ((rng.below(2) == 0).then(|| text(rng)), number(rng) as u16));
+        assert_order(|rng| (text(rng), number(rng) as u16));
     }
 }
