@@ -133,9 +133,10 @@ pub trait Durable: Api + Send {
     /// compare a hash of them. Read all the data, so that a comparison finds its damage.
     fn digest(&self) -> Result<Export>;
 
-    /// Returns the bytes that [`digest`](Self::digest) would write, if you keep them up to date, as a
-    /// sum of the hashes of all rows. The nodes then call `digest` only once a day, and for
+    /// Returns the bytes that [`digest`](Self::digest) would write, if they are kept up to date. Tables
+    /// keep a sum of the hashes of all rows. The nodes then call `digest` only once a day, and for
     /// [`Admin::verify`](crate::Admin::verify). Return `None` always or never. Default: `None`.
+    #[doc(hidden)]
     fn quick_digest(&self) -> Result<Option<Vec<u8>>> {
         Ok(None)
     }
