@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::process::Command;
 
-const PAGE: &str = include_str!("../../../../examples/cap/docs/cap.md");
+const PAGE: &str = include_str!("../../docs/cap.md");
 
 const BACKUP: &str = "Crash of a backup";
 const CRASH: &str = "Crash of the leader";

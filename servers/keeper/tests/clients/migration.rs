@@ -19,7 +19,7 @@ use crate::dialogue::Dialogue;
 use crate::support::{ask, data, free_port, metric, until};
 use crate::{JVM_OPTIONS, curator, shells};
 
-const PAGE: &str = include_str!("../../../../servers/keeper/docs/zookeeper.md");
+const PAGE: &str = include_str!("../../docs/zookeeper.md");
 
 const OLD: [usize; 3] = [1, 2, 3];
 const ALL: [usize; 4] = [1, 2, 3, 4];

@@ -78,13 +78,13 @@ async fn a_server_prints_every_message_of_its_page() {
         peers::checked_port,
         slow_query,
     ];
-    assert_printed("messages.md", &scenes, KINDS).await;
+    assert_printed("reference/messages.md", &scenes, KINDS).await;
 }
 
 #[tokio::test]
 async fn a_server_prints_every_message_about_tls() {
     let scenes = scenes![tls::wrong_certificates, tls::clients, tls::crowded];
-    assert_printed("tls.md", &scenes, &[]).await;
+    assert_printed("operating/tls.md", &scenes, &[]).await;
 }
 
 async fn slow_query(log: Log) {
@@ -114,7 +114,7 @@ async fn assert_printed(page: &str, scenes: &[Scene], further: &[&str]) {
     if root.join("Cargo.toml.orig").exists() {
         return;
     }
-    let page = std::fs::read_to_string(root.join("../../docs/operating").join(page)).unwrap();
+    let page = std::fs::read_to_string(root.join("../../docs").join(page)).unwrap();
     let mut missing = listed(&page);
     assert!(missing.len() > 10, "the tables are not found");
     missing.extend(further.iter().map(ToString::to_string));
