@@ -92,6 +92,13 @@ pub mod operating {
     page! { zookeeper, "servers/keeper/docs/zookeeper.md" }
 }
 
+pub mod reference {
+    //! The exceptions to the procedures.
+    page! { member_cases, "docs/reference/member-cases.md" }
+    page! { recovery_cases, "docs/reference/recovery-cases.md" }
+    page! { restore_cases, "docs/reference/restore-cases.md" }
+}
+
 pub mod algorithms {
     #![doc = text!("examples/tour/docs/README.md")]
     page! { atomic_commit, "examples/tour/docs/atomic-commit.md" }
