@@ -145,6 +145,13 @@ impl ConfigBuilder {
         self
     }
 
+    /// Returns whether these `voters` are set, and neither `quorums` nor `learners`. For `synod`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_only_voters(&self, voters: &[NodeId]) -> bool {
+        matches!(&self.voters, Voters::Majority(own) if own == voters) && self.learners.is_empty()
+    }
+
     /// Sets the seed of the [`identities`](Self::identities), for the sources that need one. Default: 0.
     #[must_use]
     pub const fn seed(mut self, seed: u64) -> Self {

@@ -147,6 +147,13 @@ impl ConfigBuilder {
         self
     }
 
+    /// Returns whether these `voters` are set, and neither `quorums` nor `learners`. For `synod`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_only_voters(&self, voters: &[NodeId]) -> bool {
+        matches!(&self.voters, Voters::Majority(own) if own == voters) && self.learners.is_empty()
+    }
+
     /// Varies the time-outs, together with the node's id. Identities do not depend on it, unless
     /// [`identities`](Self::identities) says so. Default: 0.
     #[must_use]

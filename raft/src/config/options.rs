@@ -80,6 +80,13 @@ impl ConfigBuilder {
         self
     }
 
+    /// Returns the setting `apply_before_write`. For `synod`, which overrides it for a database.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn applies_before_write(&self) -> bool {
+        self.config.apply_before_write
+    }
+
     /// Stops heartbeats and election timers after a time without proposals and linearizable reads, so that an idle group
     /// costs no message and no wake-up. A request or a change of a link resumes them without delay. Set it on all members.
     /// Default: never.

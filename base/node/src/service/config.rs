@@ -204,6 +204,13 @@ impl ConfigBuilder {
         self
     }
 
+    /// Returns whether the state machine gets a thread. For `synod`, whose repairs block it.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn applies_on_thread(&self) -> bool {
+        matches!(self.0.apply_on, ApplyOn::Thread)
+    }
+
     /// Checks the settings.
     ///
     /// # Errors

@@ -73,7 +73,6 @@ pub(super) struct Builders {
 }
 
 /// The checked settings of the chosen protocol.
-#[derive(PartialEq)]
 pub(super) enum ProtocolConfig {
     Raft(synod_raft::Config),
     Paxos(paxos::Config),

@@ -3,7 +3,6 @@
 
 use synod_core::NodeId;
 use synod_core::replication::StoredNode;
-use synod_node::ApplyOn;
 use synod_node::wal::WalConfig;
 
 use super::ServerBuilder;
@@ -16,8 +15,6 @@ use crate::verification::Divergence;
 pub(crate) fn cancelled(builder: &ServerBuilder, is_comparable: bool) -> Vec<String> {
     let settings = &builder.settings;
     let (engine, has_storage) = (&settings.engine, builder.storage.is_some());
-    let threaded = settings.node.clone().apply_on(ApplyOn::Thread).build().ok();
-    let applies_on_driver = settings.node.clone().build().ok() != threaded;
     let own = match settings.protocol {
         Protocol::Raft => "raft",
         Protocol::MultiPaxos | Protocol::FastPaxos => "paxos",
@@ -55,7 +52,7 @@ pub(crate) fn cancelled(builder: &ServerBuilder, is_comparable: bool) -> Vec<Str
         ),
         (
             "apply_on",
-            applies_on_driver && engine.divergence == Divergence::Repair,
+            !settings.node.applies_on_thread() && engine.divergence == Divergence::Repair,
             "a repair needs a thread for the state machine",
         ),
         (
@@ -85,33 +82,31 @@ pub(crate) fn without_members(
     listed: &[NodeId],
     stored: Option<&StoredNode>,
 ) -> Builders {
-    let plain = builders.clone().voters(listed);
-    let given = builders.build(settings.protocol).ok();
-    let is_in_force = given
-        .as_ref()
-        .zip(stored)
-        .is_some_and(|(given, stored)| !stored.voters.is_empty() && given.has_quorums_of(stored));
-    if !is_in_force
-        && plain
-            .clone()
-            .build(settings.protocol)
-            .is_ok_and(|it| Some(it) != given)
-    {
+    let is_unchanged = match settings.protocol {
+        Protocol::Raft => builders.raft.has_only_voters(listed),
+        Protocol::MultiPaxos | Protocol::FastPaxos => builders.paxos.has_only_voters(listed),
+        Protocol::Zab => builders.zab.has_only_voters(listed),
+    };
+    // A founder restarts with the settings that gave the log its quorums, which is not a mistake.
+    let is_in_force = |stored: &StoredNode| {
+        let given = builders.clone().build(settings.protocol);
+        !stored.voters.is_empty() && given.is_ok_and(|it| it.has_quorums_of(stored))
+    };
+    if !is_unchanged && !stored.is_some_and(is_in_force) {
         let why = "only numbered founders take `voters`, `learners` and `quorums` from their \
                    settings; change them through the log";
         report(settings, "quorums", why);
     }
-    plain
+    builders.voters(listed)
 }
 
 /// Returns the settings of the protocols for a database, which must not be ahead of the log.
 pub(crate) fn for_database(settings: &Settings, builders: Builders) -> Builders {
-    let raft = builders.raft.clone().apply_before_write(false);
-    let config = |it: &synod_raft::ConfigBuilder| it.clone().voters([]).learners([]).build().ok();
-    if settings.protocol == Protocol::Raft && config(&raft) != config(&builders.raft) {
+    if settings.protocol == Protocol::Raft && builders.raft.applies_before_write() {
         let why = "a crash could leave the database ahead of the log";
         report(settings, "apply_before_write", why);
     }
+    let raft = builders.raft.apply_before_write(false);
     Builders { raft, ..builders }
 }
 

@@ -104,10 +104,9 @@ fn fit_engine(settings: &mut Settings, app: &dyn App) {
         .engine
         .verify_every
         .take_if(|_| !app.is_comparable());
-    let threaded = settings.node.clone().apply_on(ApplyOn::Thread);
     if settings.engine.divergence == Divergence::Repair {
         // The engine blocks during a repair, and the driver must not.
-        settings.node = threaded.clone();
+        settings.node = settings.node.clone().apply_on(ApplyOn::Thread);
     }
-    settings.engine.may_block = settings.node.clone().build().ok() == threaded.build().ok();
+    settings.engine.may_block = settings.node.applies_on_thread();
 }
