@@ -37,45 +37,63 @@ impl SnapshotBudget {
             && !is_urgent(node, &peers[slot])
             && peers.iter().any(|peer| is_urgent(node, peer));
         choose_source(node, peers, slot);
-        let peer = &mut peers[slot];
-        let knows_leader = knows_leader(peer);
-        let window = peer.window.bytes();
         if must_wait {
             return;
         }
 
-        let to = peer.id;
-        let Mode::Snapshot(transfer) = &mut peer.mode else {
-            if let Some(copy) = &mut peer.copy
-                && peer.matched >= copy.id.index
-                && let Some(bytes) = self.next_range(node, copy, &mut peer.requested, window)
-            {
-                relay::send_range(node, to, (copy.id, copy.acked), bytes);
-            }
-            return;
-        };
+        let peer = &mut peers[slot];
+        match peer.mode {
+            Mode::Snapshot(transfer) => match transfer.source {
+                Source::Leader => self.load_own_chunk(node, peer),
+                Source::Follower(follower) => self.request_from(follower, node, peer),
+                Source::Undecided => {}
+            },
+            Mode::Probe { .. } | Mode::Replicate => self.copy_to_witness(node, peer),
+        }
+    }
 
-        let sender = &mut transfer.sender;
-        if let Source::Follower(follower) = transfer.source
-            && knows_leader
-            // No heartbeats share the link between two followers.
+    /// Loads the next chunk of the leader's snapshot, which is sent when the storage answers.
+    fn load_own_chunk(&mut self, node: &mut Node, peer: &mut Peer) {
+        let window = peer.window.bytes();
+        if let Mode::Snapshot(transfer) = &mut peer.mode
+            && peer.load.is_none()
+            && let sender = &mut transfer.sender
+            && let Some(load) = sender.next_load(&node.replica.limits, window, |n| self.take(n))
+        {
+            transfer.moved_at = node.replica.now;
+            peer.load = Some(node.replica.outbox.load(load));
+        }
+    }
+
+    /// Asks `follower` to send the next range of its snapshot to `peer`.
+    fn request_from(&mut self, follower: NodeId, node: &mut Node, peer: &mut Peer) {
+        if knows_leader(peer)
+            && let Mode::Snapshot(transfer) = &mut peer.mode
+            && let sender = &mut transfer.sender
+            // The range needs no window: no heartbeats share the link between two followers.
             && let Some(bytes) = self.next_range(node, sender, &mut peer.requested, usize::MAX)
         {
             transfer.moved_at = node.replica.now;
             let request = Extension::SendChunk {
-                to,
+                to: peer.id,
                 id: sender.id,
                 offset: sender.acked,
                 max_bytes: u32::try_from(bytes).unwrap_or(u32::MAX),
             };
             // Safe before any write: a request promises nothing.
             node.send_now(follower, request.into());
-        } else if transfer.source == Source::Leader
-            && peer.load.is_none()
-            && let Some(load) = sender.next_load(&node.replica.limits, window, |n| self.take(n))
+        }
+    }
+
+    /// Sends the next range of the leader's snapshot to a witness, which keeps receiving entries.
+    fn copy_to_witness(&mut self, node: &mut Node, peer: &mut Peer) {
+        let window = peer.window.bytes();
+        if let Some(copy) = &mut peer.copy
+            // The copy is only for compaction, so the entries that it covers go first.
+            && peer.matched >= copy.id.index
+            && let Some(bytes) = self.next_range(node, copy, &mut peer.requested, window)
         {
-            transfer.moved_at = node.replica.now;
-            peer.load = Some(node.replica.outbox.load(load));
+            relay::send_range(node, peer.id, (copy.id, copy.acked), bytes);
         }
     }
 
@@ -135,6 +153,7 @@ fn choose_source(node: &mut Node, peers: &mut [Peer], slot: usize) {
         {
             return;
         }
+        // The follower has stalled, or no longer serves this snapshot, so the leader takes over.
         Source::Follower(_) => None,
         Source::Undecided => match served.max_by_key(|(_, id)| id.index) {
             Some(_) if !knows_leader(&peers[slot]) => return,
