@@ -183,7 +183,8 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, EncodingError> {
 }
 
 /// Returns the hash by which nodes compare their states. It is the same on all platforms and in all
-/// releases, except that `d84831b1` ignored the order of more sequences. It is not cryptographic.
+/// releases, except that release 0.1.1 ignored the order of more sequences. It is not
+/// cryptographic.
 ///
 /// The digest covers what `Serialize` shows. It does not depend on the changes of types that
 /// [the table](self#changes-of-types) allows, on the bits of a NaN, or on the sign of a zero.
@@ -290,7 +291,7 @@ pub(crate) fn variant(bytes: &[u8]) -> Option<&str> {
     rmp_serde::from_slice(&name[..name.len().min(1024)]).ok()
 }
 
-/// Returns whether a value may have the form of `Some(None)`, which `4cfb0ae` cannot decode.
+/// Returns whether a value may have the form of `Some(None)`, which release 0.1.0 cannot decode.
 pub(crate) fn may_have_nested_option(bytes: &[u8]) -> bool {
     bytes.windows(SOME.len()).any(|window| window == SOME)
 }

@@ -241,7 +241,7 @@ impl Engine {
             }
             return Ok(SessionResponse::Stale.to_bytes());
         }
-        // A log of `d84831b1` begins without an origin.
+        // A log of release 0.1.1 begins without an origin.
         let is_origin = matches!(control, Some(Control::Origin(_)));
         if !had_begun && !is_origin && self.shared.missing_origin().is_some() {
             self.check_origin(None)?;

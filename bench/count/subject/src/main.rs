@@ -1,4 +1,4 @@
-//! Three servers and a client, for `cargo compare count`. It uses only what `845aac3e` has.
+//! Three servers and a client, for `cargo compare count`. It uses only what release 0.1.3 has.
 //!
 //! ```text
 //! count-subject lockstep FORM DIRECTORY PEERS CLIENTS WORK BATCH BATCHES

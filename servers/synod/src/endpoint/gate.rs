@@ -40,8 +40,8 @@ pub(crate) struct Rules {
     pub(crate) release: Release,
     check: Option<Check>,
     read: Option<fn(&[u8]) -> Bytes>,
-    /// Whether a member may run `4cfb0ae`, which ignores upgrades and would diverge. Then even a
-    /// cluster without a request waits for all members, and a node announces no version beyond 1
+    /// Whether a member may run release 0.1.0, which ignores upgrades and would diverge. Then even
+    /// a cluster without a request waits for all members, and a node announces no version beyond 1
     /// before it has a snapshot of that one.
     pub(crate) awaits_all_members: bool,
     pub(crate) changes: Option<Arc<Changes>>,
@@ -215,7 +215,7 @@ impl Gate {
             ));
         }
         // The announcement also speaks for a member that cannot be asked: it is down, or runs
-        // `d84831b1`.
+        // release 0.1.1.
         let name = variant(command).filter(|_| !self.rules.release.variants().is_empty())?;
         let member = contacts.without_command(name)?;
         Some(format!(

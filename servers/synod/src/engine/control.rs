@@ -28,7 +28,7 @@ pub(crate) enum Control {
     Timer,
     /// Freezes the state for its digest.
     Compare,
-    /// Announces the result of a comparison by `d84831b1`, whose digests a replay cannot use.
+    /// Announces the result of a comparison by release 0.1.1, whose digests a replay cannot use.
     Verdict(Verification),
     /// Replaces the state of one node by the state that another has at this entry.
     Repair(Transfer),

@@ -23,7 +23,7 @@ pub(crate) struct Origin {
 
 impl Origin {
     /// Refuses a cluster that did not begin with this data, and returns a warning if it may be a
-    /// schema. A cluster founded by `d84831b1` has no origin.
+    /// schema. A cluster founded by release 0.1.1 has no origin.
     pub(super) fn check(self, cluster: Option<Self>) -> durable::Result<Option<String>> {
         if self.size_bytes == 0 || cluster.is_some_and(|it| it.digest == self.digest) {
             return Ok(None);

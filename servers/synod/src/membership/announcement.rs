@@ -49,7 +49,7 @@ pub(crate) struct Announcement {
     pub(crate) others: Vec<Contact>,
     /// The sender's clock, in ms since the Unix epoch; 0 in the file.
     pub(crate) unix_ms: u64,
-    /// The protocol of its log. The announcements of `d84831b1` end before it.
+    /// The protocol of its log. The announcements of release 0.1.1 end before it.
     pub(crate) protocol: Option<String>,
     /// The announcements of releases up to 0.1.3 end before it.
     pub(crate) past: Option<Past>,
@@ -216,7 +216,7 @@ impl Release {
         Self { version, commands }
     }
 
-    /// Returns the identity of the program. A state over bytes has none, nor has `d84831b1`.
+    /// Returns the identity of the program. A state over bytes has none, nor has release 0.1.1.
     pub(crate) fn build(&self) -> Option<&String> {
         self.commands.last().filter(|it| it.starts_with(BUILD))
     }

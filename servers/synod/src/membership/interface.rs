@@ -23,7 +23,8 @@ pub(crate) enum Input {
     Located(IpAddr),
     /// The inquiry to this address has ended.
     Reply(String, Reply),
-    /// The inquiry to this address was refused by a process of `d84831b1` with the id of this node.
+    /// The inquiry to this address was refused by a process of release 0.1.1 with the id of this
+    /// node.
     Twin(String),
     /// The state of the log, from its start on.
     Log(Box<Status>, Option<ClusterKey>),
@@ -41,7 +42,7 @@ pub(crate) enum Input {
 #[derive(Clone, Debug)]
 pub(crate) enum Reply {
     Announcement(Box<Announcement>),
-    /// The connection was closed, as by a node of `4cfb0ae`.
+    /// The connection was closed, as by a node of release 0.1.0.
     Closed,
     Failed(Cause),
 }

@@ -105,7 +105,7 @@ pub(super) enum Fault {
     SlowOnce(u64),
     /// The log ends as in the latest backup, and its storage reports that.
     Cut,
-    /// Restarts with a release that exchanges no standings, as `d84831b1`.
+    /// Restarts with a release that exchanges no standings, as release 0.1.1.
     Downgrade,
     Wipe,
     /// The directory is deleted under the running node.

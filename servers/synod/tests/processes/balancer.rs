@@ -37,7 +37,7 @@ impl Balancer {
         Self::lacking(&[], servers).await
     }
 
-    /// Starts a balancer that closes connections as commit 4cfb0ae does.
+    /// Starts a balancer that closes connections as release 0.1.0 does.
     pub(crate) async fn without_roster(server: &str) -> Self {
         Self::lacking(&[ROSTER], &[server]).await
     }

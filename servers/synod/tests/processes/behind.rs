@@ -222,7 +222,7 @@ async fn a_further_node_joins_founders_that_show_no_data_yet() {
     .await;
 }
 
-/// A directory of `4cfb0ae` has no file `members`, and node 1 alone commits nothing.
+/// A directory of release 0.1.0 has no file `members`, and node 1 alone commits nothing.
 #[tokio::test]
 async fn a_further_node_joins_an_upgraded_cluster_that_has_no_leader_yet() {
     on_all(|protocol| async move {

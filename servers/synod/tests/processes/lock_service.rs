@@ -174,7 +174,7 @@ async fn batches_begin_with_the_last_member_and_an_earlier_server_then_stops() {
     let node = |id| cluster.node(id).found(true);
     let start = |id| LockService::start(node(id));
     let earlier = || node(3).start_raw(LockMachine::default());
-    // The absent member might run `4cfb0ae`, although the cluster has had no request yet.
+    // The absent member might run release 0.1.0, although the cluster has had no request yet.
     let (one, two) = tokio::try_join!(start(1), start(2)).unwrap();
     assert!(!is_batched(&one).await);
     let three = earlier().await.unwrap();
@@ -188,7 +188,7 @@ async fn batches_begin_with_the_last_member_and_an_earlier_server_then_stops() {
     let ends_snapshot = |record: &_| matches!(record, LogRecord::Activate { .. });
     let three = gated(cluster.node(3), &disk, ends_snapshot);
     let three = LockService::start(three).await.unwrap();
-    // Without a snapshot, the third node could still return to `4cfb0ae`.
+    // Without a snapshot, the third node could still return to release 0.1.0.
     await_version(one.server(), 1).await;
     sleep(Duration::from_millis(500)).await;
     assert!(!is_batched(&one).await);

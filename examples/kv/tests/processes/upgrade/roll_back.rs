@@ -104,7 +104,7 @@ async fn roll(
     Ok(())
 }
 
-/// Returns whether a program has named nodes, which `4cfb0ae` lacks.
+/// Returns whether a program has named nodes, which late 0.1.0 lacks.
 fn knows_names(program: &Path) -> bool {
     let help = Outcome::of(Command::new(program).args(["serve", "--help"]));
     help.says(0, "--data").contains("--name")

@@ -153,7 +153,7 @@ fn the_digest_never_changes() {
     assert_eq!(of(state), 8_601_606_240_868_748_211);
 }
 
-/// `bb99846e` has these values. In several of these positions, `d84831b1` ignored the order.
+/// Release 0.1.2 has these values. In several of these positions, release 0.1.1 ignored the order.
 #[test]
 fn the_digest_of_a_list_never_changes_in_any_position() {
     #[derive(Serialize)]

@@ -57,7 +57,7 @@ impl Contacts {
         Some(self.label(member))
     }
 
-    /// Returns the label of a peer that has a link and no announcement, as a node of `4cfb0ae`
+    /// Returns the label of a peer that has a link and no announcement, as a node of release 0.1.0
     /// does, if that `matters`.
     pub(crate) fn without_announcement(&self, matters: impl FnOnce() -> bool) -> Option<String> {
         let peer = self

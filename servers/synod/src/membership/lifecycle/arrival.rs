@@ -84,7 +84,7 @@ impl Lifecycle {
     /// restored to the time of the founding, would otherwise elect each other beside the third one.
     pub(super) fn may_link(&self, peer: NodeId, address: &str) -> bool {
         let with_data = &self.contacts.with_data;
-        // A node of `4cfb0ae` cannot say whether it has data.
+        // A node of release 0.1.0 cannot say whether it has data.
         let has_no_announcements = matches!(self.gossip.reply(address), Some(Reply::Closed));
         !self.may_have_lost_data()
             || with_data.contains(&peer)
@@ -208,8 +208,8 @@ impl Lifecycle {
     /// Returns whether the node with the lowest id has shown itself.
     fn look_for_founder(&mut self, first: NodeId, address: &str) -> bool {
         self.report(vec![Report::WaitsForFounder(first, address.into())]);
-        // A node of `4cfb0ae` shows itself by a link, and so does one that this node cannot dial.
-        // An inquiry from before the link proves neither: the node may have started since.
+        // A node of release 0.1.0 shows itself by a link, and so does one that this node cannot
+        // dial. An inquiry from before the link proves neither: the node may have started since.
         match self.gossip.reply(address) {
             Some(Reply::Announcement(_)) => return true,
             Some(Reply::Failed(_)) | None if self.age < SURVEY => {}

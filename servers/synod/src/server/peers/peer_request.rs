@@ -36,7 +36,7 @@ pub(crate) enum PeerRequest {
     Announcement(Box<Announcement>),
     /// Asks for the digest of the state at an entry. The answer is an [`Outcome`].
     Digest { index: LogIndex, version: u32 },
-    /// The same request of `d84831b1`, whose digests are not comparable with these.
+    /// The same request of release 0.1.1, whose digests are not comparable with these.
     EarlierDigest,
     /// A part of the snapshot that repairs the receiver. Beyond [`PART`] bytes, it counts as several
     /// with consecutive numbers, which releases up to 0.1.4 do not know. The answer is an [`Outcome`].

@@ -168,8 +168,9 @@ fn transport_config(
     };
     let builder = builder.on_inquiry(move |from, request| responder.answer(from, request));
 
-    // A node of `4cfb0ae` ignores upgrades and would diverge, so it must neither follow nor lead.
-    // A node that cannot apply format 2 must not become a voter, which the next entry would stop.
+    // A node of release 0.1.0 ignores upgrades and would diverge, so it must neither follow nor
+    // lead. A node that cannot apply format 2 must not become a voter, which the next entry would
+    // stop.
     let engine = Arc::clone(&parts.engine.shared);
     let builder = builder.oldest_protocol(move || match engine.version() {
         _ if engine.has_format_2() => PROTOCOL_WITH_FORMAT_2,

@@ -216,8 +216,8 @@ async fn leave_markers(endpoint: &Endpoint, observer: &Observer) -> Option<()> {
     None
 }
 
-/// Announces the whole version of this release once `4cfb0ae` cannot start on this directory. That
-/// release refuses a snapshot with a version.
+/// Announces the whole version of this release once release 0.1.0 cannot start on this directory.
+/// That release refuses a snapshot with a version.
 async fn announce_release(endpoint: &Endpoint) {
     let (gate, node) = (&endpoint.gate, &endpoint.node);
     if !gate.rules.awaits_all_members {

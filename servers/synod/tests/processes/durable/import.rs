@@ -92,7 +92,7 @@ async fn a_founder_with_other_data_stops_and_keeps_it() {
 
 #[tokio::test]
 async fn a_log_without_an_origin_is_not_applied_to_existing_data() {
-    // Like `d84831b1`, a state in memory names no origin.
+    // Like release 0.1.1, a state in memory names no origin.
     let cluster = MemoryCluster::new(1);
     let founder = cluster.node(1).start(Counters::default()).await.unwrap();
     founder.client().submit("a".to_owned()).await.unwrap();
