@@ -162,6 +162,7 @@ impl Engine {
         self.shared.lock().records.set_origin(cluster);
 
         if self.shared.lacks_import() {
+            // The data comes by a repair, which needs a running node and blocks the engine.
             if self.node.is_none() || !self.options.may_block {
                 return Err(LACKS_IMPORT.into());
             }
@@ -290,6 +291,7 @@ impl Engine {
             }
             Control::Upgrade { common, first } => {
                 let version = if had_begun { common } else { first };
+                // An upgrade may be proposed twice, and a version never goes back.
                 if version > self.shared.version() {
                     self.upgrade(index, version)?;
                     // In a new cluster, no command has had other rules.
@@ -461,6 +463,7 @@ impl Engine {
         if self.shared.is_durable {
             self.shared.database.check()?;
             if matches!(self.batch, Batch::Restored) {
+                // The snapshot may lack records that the database has, such as ended sessions.
                 let void = self.app.records()?.into_iter().flatten();
                 changes.extend(void.map(|(key, _)| (key, None)));
             }

@@ -182,6 +182,7 @@ fn work(mut worker: Worker, queue: &Queue, results: &Results) {
                 return;
             }
             match job {
+                // Each batch costs a transaction, so all waiting entries share one.
                 Job::Apply(first) if worker.is_transactional() => {
                     results.append(&mut answers);
                     // A query may see later entries, so it need not end the batch.

@@ -127,6 +127,7 @@ where
             }
         }
         self.app.end_turn(&self.machine, self.now, &self.traffic);
+        // The last round was busy, so its sources may not have registered the waker.
         cx.waker().wake_by_ref();
         Poll::Pending
     }
@@ -151,6 +152,7 @@ where
         busy |= self.start_loads();
         let blocked = self.messages.is_sending();
         self.messages.flush(cx);
+        // `Sink` takes no output during a send, so the machine may have some left.
         busy |= blocked && !self.messages.is_sending();
         self.traffic.is_sending = self.messages.is_sending();
         self.app.on_flushed(&self.traffic, self.now);
@@ -205,6 +207,8 @@ where
 
     /// Passes messages and changes of links to the machine.
     fn poll_transport(&mut self, cx: &mut Context<'_>) -> Result<bool, NodeError> {
+        // Messages cause events. While the app takes none, the messages stay in the transport, or
+        // the outputs of the machine would grow without a limit.
         if !self.app.has_room(cx) {
             return Ok(false);
         }
@@ -320,6 +324,7 @@ where
     /// that the driver has ended. An unfinished write could leave a part of its records on the disk.
     async fn end(mut self, result: Result<(), NodeError>) -> Result<(), NodeError> {
         let failed = matches!(result, Err(NodeError::Storage(_)));
+        // Callers learn of a failure at once, because the write may take long.
         if result.is_err() {
             self.app.on_end(result.as_ref().err());
         }

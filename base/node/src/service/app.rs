@@ -36,6 +36,8 @@ where
 {
     fn on_start(&mut self, log: &mut L, now: Instant) -> Result<(), NodeError> {
         let (applied, last) = (self.applied, log.status().last);
+        // The log has lost entries that the state contains. It could commit others at their
+        // indexes, and the state machine would never get those.
         if applied > last {
             return Err(NodeError::StateMachineAhead { applied, last });
         }
@@ -46,6 +48,8 @@ where
             self.state_machine = StateMachinePhase::Running(applier);
         }
         self.review_damage();
+        // The cut may have removed acknowledged entries, so a vote by this log could elect a leader
+        // that lacks them.
         if let Some(StorageDamage::Cut(_)) = self.repair.damage {
             log.abstain();
         }
@@ -250,6 +254,7 @@ where
 
     fn outlives_failed_load(&mut self, origin: LoadOrigin) -> bool {
         let load = self.monitor.duties.loads.remove(&origin);
+        // The repair is a new snapshot of the state, which can replace only applied entries.
         let Some(load) = load.filter(|it| is_covered(it, self.applied)) else {
             return false;
         };

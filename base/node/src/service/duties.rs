@@ -119,6 +119,7 @@ impl Duties {
             }
         };
         match fits {
+            // A storage may drop what precedes its latest snapshot, and nothing else.
             None if index >= self.snapshot => self.warn(KEEP, || format!("{load:?}")),
             Some(false) => self.warn(RANGE, || format!("{load:?}")),
             None | Some(true) => {}
@@ -132,6 +133,7 @@ impl Duties {
 
     #[cold]
     fn warn(&mut self, duty: &'static str, evidence: impl FnOnce() -> String) {
+        // Warn once for each duty, because the defect may show in every message or load.
         if self.broken.insert(duty) {
             let text = format!("{duty}: {}", evidence());
             self.warnings.push(NodeEvent::BrokenDuty(text));

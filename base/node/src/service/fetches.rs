@@ -61,6 +61,7 @@ impl Fetches {
                 continue;
             }
             let next = fetch.after.next();
+            // A stream may begin beyond the committed entries, and then keeps waiting.
             if next > entries.last() {
                 self.parked.push(fetch);
             } else if next >= entries.first() && entries.weight() <= max_bytes {

@@ -189,6 +189,7 @@ impl Table {
     pub(crate) fn set(&mut self, node: NodeId, address: String) -> Result<(), Refusal> {
         self.room(node)?;
         let peer = self.entry(node);
+        // A new edition would cancel the attempt under way, and reset the back-off.
         if peer.address.as_ref() == Some(&address) {
             return Ok(());
         }
@@ -270,12 +271,14 @@ impl Table {
         }
         peer.link = None;
         peer.is_lost = true;
+        // A peer that accepts each link and closes it at once must cause a back-off, too.
         peer.failures = if lasted {
             0
         } else {
             peer.failures.saturating_add(1)
         };
         peer.wake();
+        // No dialler needs this entry, and it would count towards `max_peers` forever.
         if peer.address.is_none() {
             self.peers.remove(&link.peer);
         }

@@ -195,12 +195,15 @@ impl Engine {
         })?;
         self.commit()?;
         let last = Number(self.next.0 + self.batch.len() as u64 - 1);
+        // Only after the sync: a start takes a log that ends before its watermark for damaged.
         self.watermark.advance(last)?;
         self.next = last.next();
         self.apply()?;
         Counters::add(&self.dir.counters.records, self.batch.len() as u64);
         Counters::add(&self.dir.counters.batches, 1);
         self.batch.clear();
+        // The mark of a cut stays until a write is durable. A node that crashes before it has
+        // stored its abstention must learn of the cut again.
         if mem::take(&mut self.is_cut) {
             self.dir.remove(CUT)?;
             self.dir.sync()?;
@@ -397,6 +400,7 @@ impl Engine {
         loop {
             let mut shared = Shared::lock(&self.shared)?;
             match shared.segments.oldest() {
+                // Only the oldest segment goes, so that the remaining records have no gap.
                 Some(seq) if seq < self.tail.seq && !shared.catalog.is_live(seq) => {
                     shared.segments.remove(seq);
                     shared.catalog.ends.remove(&seq);

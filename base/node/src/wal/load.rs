@@ -183,6 +183,8 @@ impl Reader {
                 break;
             }
             parts.push(Shared::part(extent));
+            // The load may need only the end of the first extent. Counting all of that extent would
+            // end the plan too early.
             if extent.first > after {
                 weight += extent.weight;
             }
@@ -209,6 +211,7 @@ impl Reader {
             if !fits.is_empty() {
                 tail.push(fits);
             }
+            // The tail must have no gap, so it ends at the first entry that does not fit.
             if !complete {
                 break;
             }
@@ -240,6 +243,7 @@ impl Reader {
                 file.corrupt(at, advise(what))
             })?;
             if let Some(entries) = stored.into_entries() {
+                // The record may still hold entries that were compacted or replaced since.
                 let wanted = entries.after(next.previous()).through(extent.last);
                 if !wanted.is_empty() {
                     next = wanted.last().next();
@@ -286,6 +290,7 @@ impl Gather {
         }
         let part = wanted.within(self.next, self.left);
         let first = self.group.is_empty() && self.runs.is_empty();
+        // The first entry passes at any size, or a reader could never get beyond a long one.
         if part.weight() > self.left && !first {
             self.full = true;
             return;

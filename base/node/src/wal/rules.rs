@@ -49,6 +49,7 @@ impl Rules {
                 short("chunk", chunk.len())?;
                 let staged = &mut self.staged[slot(*lane)];
                 let follows = *staged == Some((*id, *offset));
+                // A chunk at offset 0 abandons the staged snapshot. Any other must leave no gap.
                 if *offset != 0 && !follows {
                     return Err(format!(
                         "a piece of snapshot {id} at {offset} does not continue what is staged ({staged:?})"
@@ -84,6 +85,8 @@ impl Rules {
             ));
         };
         let newer = meta.index() > self.compacted.0 && Some(meta.index()) > self.covered;
+        // A received snapshot may overtake one that this node is taking, so an outdated snapshot is
+        // dropped without an error. Replacing the log by it would lose committed entries.
         if !newer && log == LogDisposition::Replace {
             return Err(format!(
                 "snapshot {} cannot replace a log that is compacted through {}",

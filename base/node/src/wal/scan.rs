@@ -75,6 +75,7 @@ impl Scan {
             Ok(None) => return Ok(Found::Bad(self.cut_off(4))),
             Err(error) => return Ok(Found::Bad(error)),
         };
+        // No checksum has confirmed this length yet: the frame may be torn or damaged.
         if len > left {
             return Ok(Found::Bad(self.cut_off(len as u64)));
         }

@@ -87,6 +87,8 @@ impl Leader<'_> {
                 .await
             {
                 Ok(done @ (Response::Done(_) | Response::Verified(_))) => return Ok(done),
+                // Only the leader's refusal is final. A node that names another or none has lost
+                // the leadership, and its successor may accept.
                 Ok(refusal @ Response::Refused(Some(named), _)) if named == leader => {
                     return Err(AdminError::refused(leader, refusal));
                 }

@@ -113,6 +113,7 @@ impl Remote {
         let directory = self.dialler.directory();
         let outdated =
             (epoch != directory.epoch).then_some("the client has changed to another cluster");
+        // A session belongs to one cluster. Another cluster could not recognise a repeated command.
         if let Some(why) = outdated.or(directory.conflict.as_deref()) {
             let (call, reply) = queued;
             reply.send(Ok(call.response(ClientAnswer::Refused(why.into()))));
@@ -236,6 +237,8 @@ async fn exchange(
             && let Poll::Ready(next) = queue.poll_next_unpin(cx)
         {
             let Some((mut call, reply)) = next else {
+                // The client has dropped this link. Closing it before the awaited responses would
+                // make the outcomes of their commands unknown.
                 if sent.values_mut().all(|reply| reply.poll_canceled(cx)) {
                     return Poll::Ready(Ok(()));
                 }
@@ -276,6 +279,7 @@ async fn exchange(
         watchdog.check(cx, (!sent.is_empty()).then_some(progress))?;
         let awaits_leader = leads && awaited.is_some();
         succession.check(cx, awaits_leader.then_some(progress))?;
+        // A full buffer has ended the loop above, so the queue may not have this task's waker.
         if was_full && framed.has_room() {
             cx.waker().wake_by_ref();
         }

@@ -164,6 +164,8 @@ impl Hosted {
 
         let mut text = unstored.split().freeze();
         self.room = self.room.and_then(|it| it.checked_sub(text.len()));
+        // The checkpoint contains the commands of this batch. It may have fewer pieces than the old
+        // text, whose rest the next start would read as a journal.
         if self.room.is_none() {
             changes.extend((0..self.pieces).map(|number| (key(PIECE, number, b""), None)));
             text = services.checkpoint()?;

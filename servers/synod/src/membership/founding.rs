@@ -85,6 +85,7 @@ impl Founding {
         if let Some(announcement) = started().find(|announcement| announcement.view.has(node)) {
             return Arrival::Join(announcement.founders.clone());
         }
+        // A cluster exists, so this node must not found a second one.
         if started().next().is_some() {
             return Arrival::Wait(waiting_to_be_added(own, started()));
         }

@@ -108,6 +108,7 @@ impl Setup {
             former: announcement.own.former,
             ..self.contact(id.unwrap_or_else(|| nine_digits(seed)))
         };
+        // Peers keep the contact with the highest edition, so a changed one needs a higher edition.
         if let Some(stored) = stored {
             announcement.own.supersede(&stored.own);
         }

@@ -91,6 +91,7 @@ impl Succession {
                 }));
                 return None;
             }
+            // A learner counts in no quorum, so adding or removing one needs no `replaces_lost`.
             if !members.has(new) {
                 return Some(Step::Admit(new));
             }

@@ -34,6 +34,7 @@ pub(crate) fn open(
     config: WalConfig,
 ) -> Result<(Wal, OpenReport), StartError> {
     let failed = |error| StartError::directory(path, error);
+    // A new write-ahead log would make this node look empty, although it may have voted.
     if path.has(OWN_STORAGE).map_err(failed)? {
         let why = "its log is in a storage of the application; set storage(), or replace the node";
         return Err(StartError::directory(path, why));
@@ -47,6 +48,7 @@ pub(crate) fn open(
         Err(error) if error.kind() == io::ErrorKind::NotFound => true,
         Err(error) => return Err(StartError::directory(path, error)),
     };
+    // A wrong path or a volume that is not mounted looks like this, too.
     if is_empty && !may_be_new {
         return Err(StartError::NoData(path.to_path_buf()));
     }

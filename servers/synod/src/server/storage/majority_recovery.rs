@@ -95,6 +95,7 @@ pub(crate) fn delete_half_replaced_log(data: &DataDirectory) -> io::Result<()> {
     let Some(_lock) = Step::Rebuild.lock(data)? else {
         return Ok(());
     };
+    // The backup is about to become the only copy.
     backup::verify(fs::File::open(data.join(BACKUP))?).map_err(io::Error::other)?;
     for name in log_files(data)? {
         remove_file(data.join(name))?;
@@ -126,6 +127,7 @@ fn replace_log(
             .then(|| own_storage::check(data, stored.as_ref()))
             .transpose()
     };
+    // An existing backup is from an interrupted attempt, which may have overwritten the log.
     if !file.exists() {
         check()?;
         let survivor = match config {
@@ -151,6 +153,8 @@ fn replace_log(
 
     let backup = config.open_backup(&file, &RestoreOptions::new("recovered"))?;
     let new_id = backup.genesis.snapshot.id.origin;
+    // After a crash, the storage may have the new id and the directory still the old one. The check
+    // would refuse that storage.
     if stored.as_ref().is_none_or(|it| it.storage != new_id) {
         check()?;
     }
@@ -158,6 +162,7 @@ fn replace_log(
     if has_own_storage {
         own_storage::record(data, new_id)?;
     }
+    // The backup goes last, or a crash would leave an order that recovers the new log again.
     Step::Rebuild.finish(data)?;
     remove_file(file)?;
     Ok(restored)
@@ -189,6 +194,8 @@ fn overwrite(
             | LogRecord::Truncate { .. }
             | LogRecord::Compact { .. } => {}
         }
+        // An interrupted attempt has activated this snapshot, and a storage may refuse to replace
+        // its log by the same one again. Only the state may be missing.
         if is_repeated && new.state.is_none() {
             return Ok(());
         }

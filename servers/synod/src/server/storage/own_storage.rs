@@ -35,6 +35,7 @@ pub(crate) fn check(
 
     let is_known = id.is_some() || member.is_some();
     match log {
+        // The node has written to a storage before, and would forget its votes on this one.
         None if is_known => Err(StartError::directory(path, EMPTY_STORAGE)),
         Some(log) if is_other(log) => {
             let cluster = log.cluster.map(|key| format!(" in the cluster {key}"));
