@@ -30,7 +30,7 @@ const ASKING: RangeInclusive<u32> = 1..=16;
 const PAUSE: Duration = Duration::from_millis(40);
 
 /// The watch of one connection over the leadership of its node.
-pub(super) struct Succession<'a> {
+pub(super) struct Failover<'a> {
     dialler: &'a Arc<Dialler>,
     node: NodeId,
     watchdog: Watchdog<'a>,
@@ -43,7 +43,7 @@ pub(super) struct Succession<'a> {
     version: Option<u64>,
 }
 
-impl<'a> Succession<'a> {
+impl<'a> Failover<'a> {
     pub(super) fn new(dialler: &'a Arc<Dialler>, node: NodeId) -> Self {
         Self {
             dialler,

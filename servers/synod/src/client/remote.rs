@@ -15,7 +15,7 @@ use synod_node::client::AskError;
 
 use super::dialler::{Connection, Dialler};
 use super::directory::Directory;
-use super::failover::Succession;
+use super::failover::Failover;
 use super::reply::{Part, Reply, answer};
 use crate::runtime::lock;
 use crate::wire::{Call, KeepAlive, Many, Request, Response, Watchdog, long_command};
@@ -212,7 +212,7 @@ async fn exchange(
     let mut awaited = None;
     let mut leads = false;
     let mut watchdog = Watchdog::new(&dialler.runtime);
-    let mut succession = Succession::new(dialler, connection.node);
+    let mut failover = Failover::new(dialler, connection.node);
     poll_fn(|cx| {
         let mut leader = None;
         while let Poll::Ready(response) = framed.poll_next(cx)? {
@@ -278,7 +278,7 @@ async fn exchange(
         let progress = framed.received() + if is_blocked { framed.sent() } else { 0 };
         watchdog.check(cx, (!sent.is_empty()).then_some(progress))?;
         let awaits_leader = leads && awaited.is_some();
-        succession.check(cx, awaits_leader.then_some(progress))?;
+        failover.check(cx, awaits_leader.then_some(progress))?;
         // A full buffer has ended the loop above, so the queue may not have this task's waker.
         if was_full && framed.has_room() {
             cx.waker().wake_by_ref();
