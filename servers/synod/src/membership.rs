@@ -13,8 +13,9 @@ mod lifecycle;
 mod locations;
 mod reports;
 mod succession;
+mod wire_flags;
 
-pub(crate) use announcement::{Announcement, Contact, FORMAT_2, Release, View};
+pub(crate) use announcement::{Announcement, Contact, View};
 pub(crate) use contacts::Contacts;
 pub(crate) use contacts::{has_known_member_without, without_service};
 pub(crate) use founding::Arrival;
@@ -23,3 +24,4 @@ pub(crate) use identity::{Peers, Setup, StorageKind, Volume};
 pub(crate) use interface::Bug;
 pub(crate) use interface::{Input, Output, Reply, Report, Step, Stop};
 pub(crate) use lifecycle::Lifecycle;
+pub(crate) use wire_flags::{FORMAT_2, Release};

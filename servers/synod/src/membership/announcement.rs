@@ -1,30 +1,16 @@
 //! What a node tells other nodes about itself and its cluster.
 
-use std::fmt::Display;
-
 use bytes::{Bytes, BytesMut};
 use synod_core::codec::formats::trailing;
 use synod_core::frame::{read_frame, write_frame};
 use synod_core::{Decode, Encode, GroupId, LogIndex, NodeId, Status};
 use synod_node::backup::GAP_MIN;
 
+use super::wire_flags::{FounderNames, Release};
 use crate::addresses::{parse_address, parse_name};
 
 /// The most earlier addresses in a contact.
 const FORMER: usize = 4;
-
-/// The beginning of the build in a [`Release`].
-const BUILD: &str = "#build ";
-
-/// The beginning of each service in a [`Release`].
-const SERVICE: &str = "#service ";
-
-/// A further founder of the nodes that wait for an operator. No node can have this name, so a peer
-/// of any release that would found by itself finds another list, and waits.
-pub(super) const OPERATOR: &str = "#init";
-
-/// The name under which a node announces, as if it were a service, that it supports format 2.
-pub(crate) const FORMAT_2: &str = "format 2";
 
 /// The question and the answer of every inquiry, and the content of the file `members`. A later version may add
 /// fields at the end.
@@ -32,7 +18,7 @@ pub(crate) const FORMAT_2: &str = "format 2";
 pub(crate) struct Announcement {
     pub(crate) own: Contact,
     /// The names of the founders, while this named node has not started its log.
-    pub(crate) waits_with: Vec<String>,
+    pub(crate) waits_with: FounderNames,
     /// Whether this waiting node has heard from a started one during the last seconds.
     pub(crate) sees_cluster: bool,
     /// Whether this waiting node has run for long enough to be called by every node that knows it,
@@ -81,16 +67,6 @@ pub(crate) struct Contact {
     pub(crate) release: Release,
 }
 
-/// The release of the application on a node.
-#[derive(Clone, PartialEq, Eq, Default, Debug)]
-pub(crate) struct Release {
-    pub(crate) version: u32,
-    /// The variants of its commands, if they are known, the services that are turned on, and its
-    /// build. Earlier releases take what they do not know for further variants, so they store it and
-    /// pass it on.
-    commands: Vec<String>,
-}
-
 /// A committed membership. With the index 0, it may be an uncommitted one of a restarted node.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub(crate) struct View {
@@ -133,7 +109,7 @@ impl Announcement {
 
     /// Returns whether this node waits, and founds a cluster only at the command of an operator.
     pub(crate) fn waits_for_init(&self) -> bool {
-        self.waits_with.iter().any(|it| it == OPERATOR)
+        self.waits_with.needs_init()
     }
 
     /// Returns whether this node waits, and is among the founders in its settings.
@@ -209,34 +185,6 @@ impl Contact {
     }
 }
 
-impl Release {
-    pub(crate) fn new(version: u32, variants: &[&str], build: u64) -> Self {
-        let mut commands = Vec::from_iter(variants.iter().map(ToString::to_string));
-        commands.push(format!("{BUILD}{build:x}"));
-        Self { version, commands }
-    }
-
-    /// Returns the identity of the program. A state over bytes has none, nor has release 0.1.1.
-    pub(crate) fn build(&self) -> Option<&String> {
-        self.commands.last().filter(|it| it.starts_with(BUILD))
-    }
-
-    pub(crate) fn variants(&self) -> &[String] {
-        let is_variant = |it: &String| !it.starts_with(SERVICE) && !it.starts_with(BUILD);
-        &self.commands[..self.commands.partition_point(is_variant)]
-    }
-
-    pub(crate) fn add_service(&mut self, service: impl Display) {
-        let position = self.variants().len();
-        self.commands
-            .insert(position, format!("{SERVICE}{service}"));
-    }
-
-    pub(crate) fn has_service(&self, service: impl Display) -> bool {
-        self.commands.contains(&format!("{SERVICE}{service}"))
-    }
-}
-
 impl View {
     /// Returns the members in the log of a node, which may be uncommitted, with its last entry.
     pub(crate) fn of(status: &Status) -> Self {
@@ -293,6 +241,5 @@ synod_core::codec! {
     };
     struct Past { has_voted, is_restored };
     struct Contact { node, name, address, client_address, edition, former, release };
-    struct Release { version, commands };
     struct View { index, voters, learners };
 }

@@ -18,7 +18,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use synod_core::NodeId;
 
 use super::Announcement;
-use super::identity::NO_FOUNDER;
 use crate::addresses::Names;
 use crate::cause::Cause;
 
@@ -89,7 +88,7 @@ impl Founding {
         if started().next().is_some() {
             return Arrival::Wait(waiting_to_be_added(own, started()));
         }
-        if own.waits_with == [NO_FOUNDER] {
+        if own.waits_with.is_join_only() {
             return Arrival::Wait(Cause::ToldToJoin);
         }
         // The cluster may have grown beyond the list, and its other nodes may reach only some of the
@@ -164,7 +163,7 @@ fn all_waiting(
         if announcement.own.name.as_ref() != Some(name) {
             return mistake(&format!("{address} is another node than {name}"));
         }
-        if announcement.waits_with == [NO_FOUNDER] {
+        if announcement.waits_with.is_join_only() {
             return mistake(&format!("{name} is told to join"));
         }
         if announcement.waits_for_init() != own.waits_for_init() {

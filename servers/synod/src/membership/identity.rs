@@ -7,13 +7,10 @@ use synod_core::NodeId;
 use synod_core::replication::StoredNode;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::announcement::{OPERATOR, Past};
+use super::announcement::Past;
+use super::wire_flags::FounderNames;
 use super::{Announcement, Contact, Contacts, Release};
 use crate::addresses::Names;
-
-/// The founders of a named node that founds no cluster. No node can have this name, so the peers of
-/// every release take the node for one that waits to be added.
-pub(super) const NO_FOUNDER: &str = "#join";
 
 /// The checked settings that concern the members.
 #[derive(Clone, Debug)]
@@ -114,10 +111,10 @@ impl Setup {
         }
 
         announcement.waits_with = match log {
-            Some(_) => Vec::new(),
-            None if self.joins && self.name().is_some() => vec![NO_FOUNDER.into()],
-            None if self.waits_for_init => [&self.founders[..], &[OPERATOR.into()]].concat(),
-            None => self.founders.clone(),
+            Some(_) => FounderNames::default(),
+            None if self.joins && self.name().is_some() => FounderNames::join_only(),
+            None if self.waits_for_init => FounderNames::after_init(&self.founders),
+            None => FounderNames::new(self.founders.clone()),
         };
         announcement.may_found = false;
         announcement.key = log.and_then(|log| log.cluster).map(|key| key.0);

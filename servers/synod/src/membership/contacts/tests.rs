@@ -1,5 +1,6 @@
 use super::*;
 use crate::membership::announcement::is_left_out;
+use crate::membership::wire_flags::FounderNames;
 
 const NOW: Instant = Instant::START;
 
@@ -144,7 +145,7 @@ fn a_named_node_that_lists_itself_as_any_interface_is_reached_at_its_listed_addr
 fn a_waiting_node_tells_others_for_a_while_that_a_cluster_has_called() {
     let waiting = Announcement {
         own: contact(9, "a:1"),
-        waits_with: vec!["a".into()],
+        waits_with: FounderNames::new(vec!["a".into()]),
         ..Announcement::default()
     };
     let mut contacts = Contacts::new(waiting, BTreeMap::new(), Names::new());

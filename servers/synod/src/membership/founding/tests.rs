@@ -4,6 +4,7 @@ use synod_core::machine::Rng;
 
 use super::*;
 use crate::membership::Contact;
+use crate::membership::wire_flags::FounderNames;
 
 #[derive(Clone, Copy, PartialEq)]
 enum Bug {
@@ -57,7 +58,7 @@ impl World {
             name: Some(format!("p{k}")),
             ..Contact::default()
         };
-        let waits_with = listed.keys().cloned().collect();
+        let waits_with = FounderNames::new(listed.keys().cloned().collect());
         Node {
             announcement: Announcement {
                 own,
