@@ -137,6 +137,7 @@ impl Connection {
                     self.wrote(count);
                 }
                 task @ (Task::Wait | Task::Finish) => {
+                    // A layer such as TLS may hold bytes back. One flush serves the whole queue.
                     if self.unflushed {
                         ready!(Pin::new(&mut self.stream).poll_flush(cx))?;
                         self.unflushed = false;
@@ -349,6 +350,7 @@ impl Connection {
             self.timer = shared.timer(shared.config.timing.keepalive);
             let limit = shared.config.timing.silence();
             let is_paused = lock(&self.guard.link.liveness).is_paused;
+            // A node that does not read cannot tell whether its peer is silent.
             if !is_paused && shared.clock.now().since(self.last_received) >= limit {
                 return Poll::Ready(LinkEnd::Silent(limit));
             }

@@ -260,6 +260,7 @@ impl Catalog {
                     ..old
                 });
             }
+            // A put replaces only its own indexes, so the later entries stay.
             if old.last > last {
                 self.insert(Extent {
                     first: last.next(),
