@@ -161,7 +161,7 @@ tokio = { version = \"1\", optional = true }
     tree.put("servers/synod/src/manual.rs", modules);
     let front = format!("[manual]: https://{MANUAL}/index.html\n");
     tree.put("servers/synod/README.md", front);
-    let own_link = format!("{LIB}//! [manual]: crate::manual\n");
+    let own_link = LIB.replace("#![doc", "//! [manual]: crate::manual\n#![doc");
     tree.put("servers/synod/src/lib.rs", own_link);
     let words = "// todo! dbg! #[ignore]\nfn my_todo() { \"unimplemented!()\"; }\n";
     tree.put("base/core/src/words.rs", words);
