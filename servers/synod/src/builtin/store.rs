@@ -159,7 +159,7 @@ impl Records {
         };
         skip_counter(name, value, restore);
         match &at.precautions {
-            Some(precautions) => self.create(name, value.clone(), precautions.first_version),
+            Some(precautions) => create(self, name, value.clone(), precautions.first_version),
             None => self.apply(command),
         }
     }
@@ -177,7 +177,7 @@ impl Records {
         let Command::WriteRecord { name, expected, .. } = &grant.write;
         if *expected == 0 && name != RESTORED {
             return Ok(
-                match self.create(name, Bytes::new(), precautions.first_version) {
+                match create(self, name, Bytes::new(), precautions.first_version) {
                     Response::Written | Response::Conflict => Response::Conflict,
                     Response::Full => Response::Full,
                 },
@@ -185,19 +185,19 @@ impl Records {
         }
         Ok(self.write(at, grant.write))
     }
+}
 
-    /// Writes a record that must be absent, with the first version after `skipped`.
-    fn create(&mut self, name: &str, value: Bytes, skipped: u64) -> Response {
-        let response = self.apply(Command::WriteRecord {
-            name: name.into(),
-            expected: 0,
-            value,
-        });
-        if response == Response::Written {
-            self.records.get_mut(name).expect("it is written").0 += skipped;
-        }
-        response
+/// Writes a record that must be absent, with the first version after `skipped`.
+fn create(store: &mut Records, name: &str, value: Bytes, skipped: u64) -> Response {
+    let response = store.apply(Command::WriteRecord {
+        name: name.into(),
+        expected: 0,
+        value,
+    });
+    if response == Response::Written {
+        store.records.get_mut(name).expect("it is written").0 += skipped;
     }
+    response
 }
 
 impl Service for Typed<Records> {
