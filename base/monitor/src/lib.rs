@@ -9,6 +9,9 @@
 mod series;
 mod stderr;
 mod task;
+mod throttle;
 
 pub use stderr::QueuedStderr;
 pub use task::Task;
+#[doc(hidden)]
+pub use throttle::Throttle;

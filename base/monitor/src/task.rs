@@ -8,6 +8,7 @@ use std::time::Duration;
 use synod_time::Instant;
 
 use crate::series::{Change, Series};
+use crate::throttle::Throttle;
 
 const TARGET: &str = "synod::task";
 
@@ -34,8 +35,8 @@ struct State {
     is_failing: bool,
     /// Whether the last line about attempts was a warning, which a line about the recovery ends.
     has_warned: bool,
-    failures: Throttle,
-    incidents: BTreeMap<&'static str, Throttle>,
+    failures: Throttle<Instant>,
+    incidents: BTreeMap<&'static str, Throttle<Instant>>,
     is_needed: Option<Box<dyn Fn() -> bool + Send>>,
 }
 
@@ -97,7 +98,7 @@ impl Task {
         if !std::mem::replace(&mut state.is_failing, true) {
             self.series.record(Change::BeganFailing);
         }
-        if let Some(count) = state.failures.admit(now) {
+        if let Some(count) = state.failures.admit(now, QUIET) {
             state.has_warned = true;
             drop(state);
             let cause = cause.to_string();
@@ -122,7 +123,9 @@ impl Task {
     fn report_incident(&self, now: Instant, kind: &'static str, cause: &str) {
         self.series.record(Change::Incident(kind));
         let Self { task, name, .. } = self;
-        let count = self.state().incidents.entry(kind).or_default().admit(now);
+        let mut state = self.state();
+        let count = state.incidents.entry(kind).or_default().admit(now, QUIET);
+        drop(state);
         match count {
             Some(count) => {
                 tracing::error!(target: TARGET, task, name, kind, count, cause, "incident")
@@ -164,24 +167,5 @@ impl fmt::Debug for Task {
             .field("task", &self.task)
             .field("name", &self.name)
             .finish_non_exhaustive()
-    }
-}
-
-/// The limit on the lines about one kind of event.
-#[derive(Default)]
-struct Throttle {
-    quiet_until: Instant,
-    unreported: u64,
-}
-
-impl Throttle {
-    /// Counts an event. Returns the events since the last line, if the next line is due.
-    fn admit(&mut self, now: Instant) -> Option<u64> {
-        self.unreported += 1;
-        if now < self.quiet_until {
-            return None;
-        }
-        self.quiet_until = now + QUIET;
-        Some(std::mem::take(&mut self.unreported))
     }
 }

@@ -10,6 +10,7 @@ use synod::node::ReadError;
 use synod::node::stream::{HandshakeError, Refusal as LinkRefusal, TransportEvent};
 use synod::wording::Cause;
 use synod::{Event, LogLine, ReadLevel, RosterEntry, Server};
+use synod_monitor::Throttle;
 use synod_time::{Clock as _, timeout};
 use tracing::{Span, debug, error, error_span, info, warn};
 
@@ -29,18 +30,23 @@ const REMINDER: Duration = Duration::from_secs(60);
 const EMPTY: &str = "if the other servers have the data, delete dataDir/synod, keep myid, and \
                      start this server again";
 
-/// The last reason that a starting server has logged for its wait, with the time.
+/// The last reason that a starting server has logged for its wait.
 #[derive(Default)]
-pub(crate) struct Delay(Option<(String, Instant)>);
+pub(crate) struct Delay {
+    why: String,
+    lines: Throttle<Instant>,
+}
 
 impl Delay {
     /// Logs the reason if it has changed, and otherwise once a minute.
     pub(crate) fn announce(&mut self, why: String, now: Instant) {
-        let is_known = |(last, at): &(String, Instant)| *last == why && now.since(*at) < REMINDER;
-        if !self.0.as_ref().is_some_and(is_known) {
-            warn!("does not serve clients yet: {why}");
-            self.0 = Some((why, now));
+        if why != self.why {
+            self.lines = Throttle::default();
         }
+        if self.lines.admit(now, REMINDER).is_some() {
+            warn!("does not serve clients yet: {why}");
+        }
+        self.why = why;
     }
 }
 

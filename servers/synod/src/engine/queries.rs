@@ -121,13 +121,12 @@ pub(super) fn run(
     let mut queries = lock(&on.queries);
     queries.running[slot] = None;
     if took >= SLOW_QUERY {
-        queries.last_slow = Some(Instant::now());
-        let is_old = |warning: Instant| warning.elapsed() >= WARNING_PAUSE;
+        let now = Instant::now();
+        queries.last_slow = Some(now);
         if !queries.has_views
             && FeedPage::start(query).is_none()
-            && queries.last_warning.is_none_or(is_old)
+            && queries.warnings.admit(now, WARNING_PAUSE).is_some()
         {
-            queries.last_warning = queries.last_slow;
             let query = describe(query);
             on.tell(News::Warning(format!(
                 "has applied no command for {took:.1?} because of the query {query}; shorten it, or use `Durable::views`"

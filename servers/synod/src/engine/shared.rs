@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use synod_core::{Chunks, LogIndex, NodeId};
+use synod_monitor::Throttle;
 
 use super::control::{Control, Transfer};
 use super::database::Database;
@@ -148,7 +149,7 @@ pub(crate) struct Queries {
     pub(crate) committing: LogIndex,
     /// The end of the last slow query.
     pub(crate) last_slow: Option<Instant>,
-    pub(super) last_warning: Option<Instant>,
+    pub(super) warnings: Throttle<Instant>,
 }
 
 /// A state as it was at one entry.

@@ -5,6 +5,7 @@ use std::mem::{Discriminant, discriminant};
 use std::time::{Duration, Instant};
 
 use synod_core::NodeId;
+use synod_monitor::Throttle;
 use synod_node::stream::{HandshakeError, LinkEnd, Refusal, TransportEvent};
 
 use super::LogLine;
@@ -38,9 +39,8 @@ pub(super) struct Repeats {
 struct Message {
     subject: Subject,
     reason: String,
-    since: Instant,
     /// The repetitions that are not written.
-    count: u64,
+    throttle: Throttle<Instant>,
     latest: LogLine,
     latest_at: Instant,
     /// Whether the latest line is about a link that has ended since.
@@ -116,15 +116,20 @@ impl Repeats {
             equal => equal,
         };
 
-        let earlier = earlier.map(|index| self.messages.remove(index));
+        let mut throttle = Throttle::default();
+        if let Some(index) = earlier {
+            throttle = self.messages.remove(index).throttle;
+            throttle.hold();
+        } else {
+            throttle.admit(now, PERIOD);
+        }
         if earlier.is_none() && !is_up && self.failing.len() < MESSAGES {
             self.failing.extend(peer);
         }
         self.messages.push(Message {
             subject,
             reason,
-            since: earlier.as_ref().map_or(now, |it| it.since),
-            count: earlier.as_ref().map_or(0, |it| it.count + 1),
+            throttle,
             latest: line.clone(),
             latest_at: now,
             is_outdated: false,
@@ -135,28 +140,31 @@ impl Repeats {
     /// Returns a line for each message whose period has ended with repetitions, and forgets those
     /// without any.
     pub(super) fn take_sums(&mut self, now: Instant) -> Vec<LogLine> {
-        self.take(now, |it| now >= it.since + PERIOD)
+        self.take(now, PERIOD)
     }
 
     /// Returns a line for each message with repetitions, in the order of their latest occurrences.
     pub(super) fn take_all(&mut self, now: Instant) -> Vec<LogLine> {
-        self.take(now, |_| true)
+        self.take(now, Duration::ZERO)
     }
 
-    fn take(&mut self, now: Instant, is_due: impl Fn(&Message) -> bool) -> Vec<LogLine> {
+    fn take(&mut self, now: Instant, pause: Duration) -> Vec<LogLine> {
+        let mut sums = Vec::new();
         self.messages
-            .retain(|it| it.count > 0 && !it.is_outdated || !is_due(it));
-        let due = self.messages.iter_mut().filter(|it| is_due(it));
-        let sums = due.map(|message| {
-            message.since = now;
-            let count = std::mem::take(&mut message.count);
-            let mut line = message.latest.clone();
-            let age = now.duration_since(message.latest_at).as_secs();
-            line.text =
-                format!("{count} more in the last {PERIOD:?}, the latest {age}s ago: {line}");
-            line
-        });
-        sums.collect()
+            .retain_mut(|it| match it.throttle.take(now, pause) {
+                None => true,
+                Some(count) if count == 0 || it.is_outdated => false,
+                Some(count) => {
+                    let mut line = it.latest.clone();
+                    let age = now.duration_since(it.latest_at).as_secs();
+                    line.text = format!(
+                        "{count} more in the last {PERIOD:?}, the latest {age}s ago: {line}"
+                    );
+                    sums.push(line);
+                    true
+                }
+            });
+        sums
     }
 }
 
