@@ -32,13 +32,7 @@ pub(crate) async fn run(
     let until = Instant::now() + CATCH_UP;
     loop {
         let mut warnings = judge(&poll.reports, &poll.names);
-        warnings.extend(
-            target
-                .admin
-                .conflicts()
-                .iter()
-                .map(|it| poll.names.in_received(it)),
-        );
+        warnings.extend(target.admin.conflicts());
         let is_final = !warnings.is_empty();
         if !is_final && let Some(informed) = health::informed(&poll.reports) {
             let members = informed.view.members();

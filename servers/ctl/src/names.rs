@@ -20,8 +20,7 @@ pub(crate) struct Waiting {
 
 impl Names {
     pub(crate) fn new(roster: Option<Roster>) -> Self {
-        let mut labels = Labels::default();
-        labels.update(names(roster.iter().flat_map(|it| &it.entries)));
+        let labels = Labels::of(names(roster.iter().flat_map(|it| &it.entries)));
         Self { roster, labels }
     }
 

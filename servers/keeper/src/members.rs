@@ -255,11 +255,7 @@ pub(crate) async fn follow_list(shared: &Shared, server: &Server) -> ! {
             && let Some(step) = survey.own_step()
         {
             let taken = step.take(server.node(), &survey).await;
-            taken.map_err(|why| {
-                let mut labels = Labels::default();
-                labels.update(names(&server.roster()));
-                name_nodes(&why.to_string(), &labels)
-            })
+            taken.map_err(|why| name_nodes(&why.to_string(), &Labels::of(names(&server.roster()))))
         } else if !survey.found.is_empty() {
             Err(survey.describe())
         } else if shared.is_serving() && survey.is_mistaken_by_non_member(shared) {

@@ -1,7 +1,6 @@
 //! The result of a comparison of the replicas, and the reaction to a difference.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
 use synod_core::machine::labels::Labels;
 use synod_core::{LogIndex, NodeId};
@@ -128,11 +127,7 @@ impl Verification {
     }
 }
 
-impl fmt::Display for Verification {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.with_labels(&Labels::default()))
-    }
-}
+synod_core::display_with_ids!(Verification);
 
 synod_core::codec! {
     struct Verification { index, agreed, digests, not_compared, majority };

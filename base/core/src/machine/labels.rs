@@ -7,6 +7,9 @@ use alloc::vec::Vec;
 
 use super::NodeId;
 
+/// The lowest id that a named node draws.
+pub const FIRST_RANDOM: u64 = 100_000_000;
+
 /// The most nodes whose names are kept after they have left.
 const FORMER: usize = 64;
 
@@ -22,6 +25,13 @@ pub struct Labels {
 }
 
 impl Labels {
+    /// Returns the labels of these nodes.
+    pub fn of(names: impl IntoIterator<Item = (NodeId, String)>) -> Self {
+        let mut labels = Self::default();
+        labels.update(names);
+        labels
+    }
+
     /// Replaces the present nodes. A name must be one plain word, because it may come from a peer
     /// and go to a terminal or a shell.
     pub fn update(&mut self, names: impl IntoIterator<Item = (NodeId, String)>) {
@@ -70,6 +80,22 @@ impl Labels {
         }
     }
 
+    /// Returns the same, but `n3` for a node without a name.
+    #[must_use]
+    pub fn peer(&self, node: NodeId) -> String {
+        let name = self.name(node);
+        name.map_or_else(|| node.to_string(), |_| self.long(node))
+    }
+
+    /// Returns the same, but `unknown` for a random id among named nodes, which no operator knows.
+    #[must_use]
+    pub fn peer_or(&self, unknown: &str, node: NodeId) -> String {
+        if node.0 >= FIRST_RANDOM && self.name(node).is_none() && *self != Self::default() {
+            return unknown.into();
+        }
+        self.peer(node)
+    }
+
     /// Returns `[orders-0, orders-1]` or `[n1, n2]`.
     #[must_use]
     pub fn list(&self, nodes: &[NodeId]) -> String {
@@ -82,4 +108,17 @@ impl Labels {
         let mut present = self.present.iter();
         present.any(|(other, its)| *other != node && Some(its.as_str()) == name)
     }
+}
+
+/// Implements `Display` as the text of the type's `with_labels`, with each node by its id.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! display_with_ids {
+    ($type:ty) => {
+        impl ::core::fmt::Display for $type {
+            fn fmt(&self, f: &mut ::core::fmt::Formatter<'_>) -> ::core::fmt::Result {
+                f.write_str(&self.with_labels(&$crate::machine::labels::Labels::default()))
+            }
+        }
+    };
 }

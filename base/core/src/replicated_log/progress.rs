@@ -2,7 +2,6 @@
 
 use alloc::format;
 use alloc::string::String;
-use core::fmt;
 
 use super::record::SnapshotId;
 use crate::machine::NodeId;
@@ -55,7 +54,7 @@ impl SnapshotTransfer {
         }
     }
 
-    /// Returns the text of [`Display`](fmt::Display), with the name of the receiver.
+    /// Returns the text with the name of the receiver.
     #[doc(hidden)]
     #[must_use]
     pub fn with_labels(&self, labels: &Labels) -> String {
@@ -76,11 +75,7 @@ impl SnapshotTransfer {
     }
 }
 
-impl fmt::Display for SnapshotTransfer {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.with_labels(&Labels::default()))
-    }
-}
+crate::display_with_ids!(SnapshotTransfer);
 
 crate::codec! {
     struct SnapshotTransfer { to, id, bytes, size_bytes, bytes_per_second, phase };

@@ -102,11 +102,7 @@ impl BackupInfo {
     }
 }
 
-impl fmt::Display for BackupInfo {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.with_labels(&Labels::default()))
-    }
-}
+synod_core::display_with_ids!(BackupInfo);
 
 impl fmt::Display for BackupKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -1,7 +1,6 @@
 //! Recovery from the loss of a majority: the log of a stopped node becomes a backup.
 
 use alloc::collections::BTreeMap;
-use core::fmt;
 use std::path::Path;
 
 use bytes::Bytes;
@@ -190,92 +189,62 @@ pub struct SurvivorReport {
 }
 
 impl SurvivorReport {
-    fn write_risks(&self, f: &mut impl fmt::Write) -> fmt::Result {
-        let (stored, last, missing) = (&self.stored, self.last, self.missing);
-        f.write_str(
-            "risks of a recovery:\n- acknowledged writes that never reached this node are lost\n",
-        )?;
-        if last > stored.committed {
-            let first = stored.committed.next();
-            writeln!(
-                f,
-                "- the entries {first} to {last} take effect without proof of their commit; a client may have seen some fail"
-            )?;
-        }
-        if missing > 0 {
-            writeln!(
-                f,
-                "- the log has gaps (missing entries: {missing}), and later entries are applied without them"
-            )?;
-        }
-        if let Some(first) = stored.outdated_from {
-            writeln!(
-                f,
-                "- from {first} on there are entries of a deposed leader, which may overwrite later writes"
-            )?;
-        }
-        if stored.protocol == LogProtocol::MultiPaxos {
-            f.write_str(
-                "- a survivor with a lower rank may have chosen entries that this node lacks; \
-                 prefer it if its proven commits reach beyond this log\n\
-                 - if this node lacks the entry that opened a session, all writes of that session are lost\n",
-            )?;
-        }
-        if !stored.voters.contains(&stored.node) {
-            f.write_str("- this node is not a voter, so no commit has waited for it\n")?;
-        }
-        f.write_str("- if a majority of the old voters runs again, two clusters accept writes: keep all old nodes stopped")
-    }
-}
-
-impl SurvivorReport {
     /// Returns the text with the names of the nodes.
     #[doc(hidden)]
     #[must_use]
     pub fn with_labels(&self, labels: &Labels) -> String {
-        let mut text = String::new();
-        self.write(&mut text, labels)
-            .expect("a string takes any text");
-        text
+        let stored = &self.stored;
+        let cluster = stored.cluster.map(|key| format!("cluster {key}"));
+        let (stamp, index) = stored.rank;
+        format!(
+            "{node} ({protocol}) in term {term}, {cluster}\n\
+             voters {voters}, learners {learners}\n\
+             snapshot up to {snapshot}, log up to {last}, proven commits up to {committed}\n\
+             rank {rank:?}: compare from the left, and recover the survivor with the greatest\n\
+             risks of a recovery:\n{risks}",
+            node = labels.short(stored.node),
+            protocol = stored.protocol,
+            term = stored.term,
+            cluster = cluster.as_deref().unwrap_or("without a cluster key"),
+            voters = labels.list(&stored.voters),
+            learners = labels.list(&stored.learners),
+            snapshot = self.snapshot,
+            last = self.last,
+            committed = stored.committed,
+            rank = (stamp.number, stamp.node, index.0),
+            risks = self.risks(),
+        )
     }
 
-    fn write(&self, f: &mut impl fmt::Write, labels: &Labels) -> fmt::Result {
-        let StoredNode {
-            protocol,
-            node,
-            term,
-            voters,
-            learners,
-            rank: (stamp, index),
-            ..
-        } = &self.stored;
-        write!(f, "{} ({protocol}) in term {term}, ", labels.short(*node))?;
-        match self.stored.cluster {
-            Some(key) => writeln!(f, "cluster {key}")?,
-            None => writeln!(f, "without a cluster key")?,
+    fn risks(&self) -> String {
+        let (stored, last, missing) = (&self.stored, self.last, self.missing);
+        let mut text = "- acknowledged writes that never reached this node are lost\n".to_owned();
+        if last > stored.committed {
+            let first = stored.committed.next();
+            text += &format!(
+                "- the entries {first} to {last} take effect without proof of their commit; a client may have seen some fail\n"
+            );
         }
-        writeln!(
-            f,
-            "voters {}, learners {}",
-            labels.list(voters),
-            labels.list(learners)
-        )?;
-        writeln!(
-            f,
-            "snapshot up to {}, log up to {}, proven commits up to {}",
-            self.snapshot, self.last, self.stored.committed
-        )?;
-        let rank = (stamp.number, stamp.node, index.0);
-        writeln!(
-            f,
-            "rank {rank:?}: compare from the left, and recover the survivor with the greatest"
-        )?;
-        self.write_risks(f)
+        if missing > 0 {
+            text += &format!(
+                "- the log has gaps (missing entries: {missing}), and later entries are applied without them\n"
+            );
+        }
+        if let Some(first) = stored.outdated_from {
+            text += &format!(
+                "- from {first} on there are entries of a deposed leader, which may overwrite later writes\n"
+            );
+        }
+        if stored.protocol == LogProtocol::MultiPaxos {
+            text += "- a survivor with a lower rank may have chosen entries that this node lacks; \
+                 prefer it if its proven commits reach beyond this log\n\
+                 - if this node lacks the entry that opened a session, all writes of that session are lost\n";
+        }
+        if !stored.voters.contains(&stored.node) {
+            text += "- this node is not a voter, so no commit has waited for it\n";
+        }
+        text + "- if a majority of the old voters runs again, two clusters accept writes: keep all old nodes stopped"
     }
 }
 
-impl fmt::Display for SurvivorReport {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.with_labels(&Labels::default()))
-    }
-}
+synod_core::display_with_ids!(SurvivorReport);

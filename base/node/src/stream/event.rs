@@ -1,6 +1,5 @@
 //! Events and counters of the connections, for operators.
 
-use core::fmt;
 use core::sync::atomic::{AtomicU64, Ordering};
 use core::time::Duration;
 use std::io;
@@ -10,7 +9,6 @@ use synod_core::machine::labels::Labels;
 use synod_core::{DecodeError, NodeId};
 
 use super::Refusal;
-use super::refusal::{name_of, name_or};
 
 /// An event of a connection. Set a function for these with [`StreamConfigBuilder::on_event`]. With
 /// the feature `tracing`, each is also a `tracing` event.
@@ -205,7 +203,7 @@ impl TransportEvent {
     #[doc(hidden)]
     #[must_use]
     pub fn with_labels(&self, labels: &Labels) -> String {
-        let label = |peer: &NodeId| name_of(*peer, labels);
+        let label = |peer: &NodeId| labels.peer(*peer);
         let if_known = |peer: &Option<NodeId>| {
             peer.as_ref()
                 .map_or_else(|| "an unidentified peer".into(), label)
@@ -223,7 +221,7 @@ impl TransportEvent {
             Self::Down { peer, link, why } => format!("{link} to {} is down: {why}", label(peer)),
             Self::Refused { peer, remote, why } => {
                 let why = why.with_labels(labels);
-                let peer = name_or("an unknown node", *peer, labels);
+                let peer = labels.peer_or("an unknown node", *peer);
                 format!("refused {peer} at {remote}: {why}")
             }
             Self::RefusedBy { peer, remote, why } => {
@@ -265,11 +263,7 @@ impl TransportEvent {
     }
 }
 
-impl fmt::Display for TransportEvent {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.with_labels(&Labels::default()))
-    }
-}
+synod_core::display_with_ids!(TransportEvent);
 
 #[cfg(feature = "tracing")]
 impl TransportEvent {

@@ -107,9 +107,9 @@ impl Refusal {
     #[doc(hidden)]
     #[must_use]
     pub fn with_labels(&self, labels: &Labels) -> String {
-        let label = |node: &NodeId| name_of(*node, labels);
+        let label = |node: &NodeId| labels.peer(*node);
         let foreign = "a node of another cluster or on another volume";
-        let other = |node: &NodeId| name_or(foreign, *node, labels);
+        let other = |node: &NodeId| labels.peer_or(foreign, *node);
         match self {
             Self::OwnId(node) => format!("own id: both ends say that they are {}", label(node)),
             Self::Recipient { ours, wanted } => format!(
@@ -127,7 +127,7 @@ impl Refusal {
             }
             Self::UnknownPeer(node) => format!(
                 "{} is not a known peer",
-                name_or("the dialler", *node, labels)
+                labels.peer_or("the dialler", *node)
             ),
             Self::Duplicate(node) => format!(
                 "{} runs twice: another process with this id has the link, and still answers",
@@ -144,21 +144,6 @@ impl Refusal {
             | Self::NewNode => self.to_string(),
         }
     }
-}
-
-/// Returns `orders-1`, `orders-1 (node 123456789)` or `n3`.
-pub(super) fn name_of(node: NodeId, labels: &Labels) -> String {
-    let name = labels.name(node);
-    name.map_or_else(|| node.to_string(), |_| labels.long(node))
-}
-
-/// Returns the same, but `unknown` for a random id among named nodes, which no operator knows.
-pub(super) fn name_or(unknown: &str, node: NodeId, labels: &Labels) -> String {
-    const FIRST_RANDOM: u64 = 100_000_000;
-    if node.0 >= FIRST_RANDOM && labels.name(node).is_none() && *labels != Labels::default() {
-        return unknown.into();
-    }
-    name_of(node, labels)
 }
 
 impl Encode for Groups {

@@ -273,8 +273,7 @@ impl Directory {
 
     /// Returns advice for a request without an answer.
     pub(super) fn hint(&self) -> String {
-        let mut labels = Labels::default();
-        labels.update(names(self.entries()));
+        let labels = Labels::of(names(self.entries()));
         let failures = self.failures().map(|(address, why)| {
             match self.addresses().find(|(_, other)| *other == address) {
                 Some((node, _)) => format!("node {} at {address}: {why}", labels.word(node)),
@@ -312,9 +311,7 @@ impl Directory {
             let other = processes
                 .insert(node, address)
                 .filter(|it| *it != address)?;
-            let mut labels = Labels::default();
-            labels.update(name.clone().map(|name| (*node, name)));
-            let node = labels.word(*node);
+            let node = Labels::of(name.clone().map(|name| (*node, name))).word(*node);
             Some(format!(
                 "node {node} runs twice: at {other} and at {address}"
             ))

@@ -169,9 +169,7 @@ impl Greeter {
 impl Answer {
     /// Returns the error for a server of another cluster.
     pub(super) fn refusal(&self) -> io::Error {
-        let mut labels = Labels::default();
-        labels.update(names(self.roster.iter().flatten()));
-        let node = labels.word(self.node);
+        let node = Labels::of(names(self.roster.iter().flatten())).word(self.node);
         io::Error::other(format!("this is node {node} of {}", self.cluster))
     }
 }

@@ -334,9 +334,7 @@ impl Contacts {
 
     /// Returns the name of a node for a message, with its id if another node has that name.
     pub(crate) fn label(&self, node: NodeId) -> String {
-        let mut labels = Labels::default();
-        labels.update(names(&self.roster()));
-        labels.long(node)
+        Labels::of(names(&self.roster())).long(node)
     }
 
     fn relation(&mut self, announcement: &Announcement, source: Source) -> Relation {

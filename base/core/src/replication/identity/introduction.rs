@@ -3,7 +3,6 @@
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
-use core::fmt;
 
 use bytes::{Bytes, BytesMut};
 
@@ -207,11 +206,7 @@ impl IdentityEvent {
     }
 }
 
-impl fmt::Display for IdentityEvent {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.with_labels(&Labels::default()))
-    }
-}
+crate::display_with_ids!(IdentityEvent);
 
 crate::codec! {
     struct KnownStorage { storage, start };
