@@ -125,18 +125,12 @@ impl Wording {
     /// Returns an error with the remedy for this node, if its storage is damaged.
     #[must_use]
     pub fn storage_error(&self, error: &StorageError) -> StorageError {
-        if let Some(StorageError::Corrupt {
-            place,
-            offset,
-            what,
-        }) = damage_of(error)
-            && let Some(what) = self.lost(what)
+        if let Some(mut damage) = damage_of(error)
+            && let StorageError::Corrupt { what, .. } = &mut damage
+            && let Some(advised) = self.lost(what)
         {
-            return StorageError::Corrupt {
-                place,
-                offset,
-                what,
-            };
+            *what = advised;
+            return damage;
         }
         error.clone()
     }
@@ -147,7 +141,7 @@ impl Wording {
             NodeError::Storage(error) => self.storage_error(&error).into(),
             NodeError::FailStop(FailStop { rule, evidence }) => {
                 let named = name_nodes(&evidence, &self.labels());
-                let lost = loss_in(&named).and_then(|loss| self.lost(loss.into()));
+                let lost = loss_in(&named).and_then(|loss| self.lost(loss));
                 let evidence = lost.unwrap_or(named);
                 NodeError::FailStop(FailStop { rule, evidence })
             }
@@ -156,8 +150,8 @@ impl Wording {
     }
 
     /// Returns `None` if the remedy of the lower layers, which is for numbered nodes, applies.
-    fn lost(&self, evidence: String) -> Option<String> {
-        let cause = Cause::LostStorage(evidence);
+    fn lost(&self, evidence: &str) -> Option<String> {
+        let cause = Cause::LostStorage(evidence.into());
         (self.name.is_some() || self.advice(&cause).is_some()).then(|| self.text(&cause))
     }
 

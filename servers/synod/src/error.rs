@@ -67,13 +67,15 @@ impl StartError {
     /// Returns the cause, such as a locked directory or a removed node.
     #[must_use]
     pub fn kind(&self) -> FailureKind {
-        if matches!(self, Self::NoData(_)) {
-            return FailureKind::LostData;
+        match self {
+            Self::NoData(_) => FailureKind::LostData,
+            Self::Listen { error, .. } => error.into(),
+            Self::Restore(BackupError::Storage(error)) => FailureKind::of_storage(error),
+            Self::Directory { why, .. } | Self::Unreachable(why) => FailureKind::of_text(why),
+            // A client of locks reports the refusal of a server under this name.
+            Self::Setting { name, why } if *name == "servers" => FailureKind::of_text(why),
+            _ => FailureKind::Other,
         }
-        if let Self::Listen { error, .. } = self {
-            return error.into();
-        }
-        FailureKind::of_text(&self.to_string())
     }
 
     pub(crate) fn setting(name: &'static str, why: impl fmt::Display) -> Self {
@@ -144,10 +146,12 @@ impl RequestError {
     /// Returns the cause, which tells refusals apart.
     #[must_use]
     pub fn kind(&self) -> FailureKind {
-        if matches!(self, Self::ClusterReplaced(_)) {
-            return FailureKind::ClusterReplaced;
+        match self {
+            Self::ClusterReplaced(_) => FailureKind::ClusterReplaced,
+            Self::Unavailable { hint, .. } | Self::Unknown { hint } => FailureKind::of_text(hint),
+            Self::Refused(why) | Self::Stopped(why) => FailureKind::of_text(why),
+            Self::ResultLost(_) | Self::Overloaded(_) | Self::Fenced { .. } => FailureKind::Other,
         }
-        FailureKind::of_text(&self.to_string())
     }
 
     /// Returns whether the command may have changed the state. If not, it is safe to submit it again.

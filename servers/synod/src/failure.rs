@@ -1,4 +1,4 @@
-//! The kinds of errors, and the only code that reads the text of a message.
+//! The kinds of errors, and the parser for the text of released peers and variants.
 //!
 //! Released variants cannot gain a field, and released servers send a refusal as text. Such an
 //! error has one of the constants below. Released clients and peers look for those of refusals, so
@@ -8,7 +8,7 @@
 use std::io;
 
 use synod_core::io::StorageError;
-use synod_core::machine::labels::Labels;
+use synod_core::machine::labels::{FIRST_RANDOM, Labels};
 use synod_core::replication::{STORAGE_ADVICE, STORAGE_RULE};
 use synod_core::{NodeId, Refusal};
 use synod_node::NodeError;
@@ -32,12 +32,6 @@ pub const STILL_LISTENS: &str = "a server still listens";
 /// The end of the error for a state with too many levels.
 pub(crate) const TOO_DEEP: &str = "snapshots, backups and comparisons fail until a command removes \
     the nesting, so limit it in `validate` or `apply`";
-
-/// The end of a warning about an order that a snapshot does not preserve.
-pub(crate) const REORDERED: &str = "; a snapshot reads back in another order";
-
-/// The lowest random id. A text has other small numbers than ids.
-const FIRST_RANDOM: u64 = 100_000_000;
 
 /// With a wrong path on all nodes, a start would found a new cluster.
 pub(crate) const EMPTY_STORAGE: &str = "it belongs to a member, but the storage is empty; correct \
@@ -115,15 +109,27 @@ impl FailureKind {
         let found = kinds.into_iter().find(|(words, _)| why.contains(words));
         found.map_or(Self::Other, |(_, kind)| kind)
     }
+
+    pub(crate) fn of_storage(error: &StorageError) -> Self {
+        match error {
+            StorageError::Full { .. } => Self::DiskFull,
+            StorageError::InUse { .. } => Self::DirectoryLocked,
+            StorageError::Failed(why) | StorageError::Io { reason: why, .. } => Self::of_text(why),
+            _ => Self::Other,
+        }
+    }
 }
 
 impl From<&NodeError> for FailureKind {
     fn from(error: &NodeError) -> Self {
         match error {
-            NodeError::Storage(StorageError::Full { .. }) => Self::DiskFull,
+            NodeError::Storage(error) => Self::of_storage(error),
             NodeError::FailStop(stop) if stop.rule == STORAGE_RULE => Self::LostData,
             NodeError::StateMachineAhead { .. } => Self::LostData,
-            other => Self::of_text(&other.to_string()),
+            NodeError::Panicked(_) | NodeError::Restore { .. } | NodeError::Batch(_) => {
+                Self::of_text(&error.to_string())
+            }
+            _ => Self::Other,
         }
     }
 }
@@ -156,6 +162,7 @@ pub fn name_nodes(text: &str, labels: &Labels) -> String {
     for piece in text.split_inclusive(is_gap) {
         let word = piece.trim_end_matches(is_gap);
         let id = word.strip_prefix('n').unwrap_or(word).parse().map(NodeId);
+        // A text has other small numbers than ids.
         let id = id.ok().filter(|it| it.0 >= FIRST_RANDOM);
         // The sender may have put the id beside the name.
         let is_beside = |name| {
@@ -179,12 +186,6 @@ pub(crate) fn loss_in(evidence: &str) -> Option<&str> {
 /// Returns whether a `StateMachineError`, which has only text, is about the depth of the state.
 pub(crate) fn is_too_deep(error: &str) -> bool {
     error.contains(TOO_DEEP)
-}
-
-/// Returns whether the text of an `Event::Warning` is about an order that a snapshot changes.
-#[cfg(feature = "test")]
-pub(crate) fn is_reordered(warning: &str) -> bool {
-    warning.ends_with(REORDERED)
 }
 
 /// Empties each string that `{:?}` has written.

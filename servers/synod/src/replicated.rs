@@ -10,7 +10,7 @@ use serde::de::DeserializeOwned;
 use synod_core::{Chunks, LogIndex, StateMachine, StateMachineError};
 
 use crate::api::{Api, Context};
-use crate::encoding::round_trip::{Survey, unordered};
+use crate::encoding::round_trip::{Survey, Undeclared, unordered};
 use crate::encoding::{
     self, EncodingError, decode, decode_state, encode_answer, encode_state, failure, skipping_type,
 };
@@ -165,7 +165,7 @@ impl<S: Replicated> Typed<S> {
     /// and calls `warn` if a declaration is missing.
     pub(crate) fn comparable(
         &self,
-        warn: impl FnOnce(String) + Send + 'static,
+        warn: impl FnOnce(Undeclared) + Send + 'static,
     ) -> Result<Chunks, StateMachineError> {
         let survey = Survey::of(&self.0, S::digest).map_err(unusable)?;
         let chunk = |digest: u64| Bytes::copy_from_slice(&digest.to_le_bytes());

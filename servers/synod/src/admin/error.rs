@@ -102,13 +102,19 @@ impl AdminError {
     /// Returns the cause, which tells refusals apart.
     #[must_use]
     pub fn kind(&self) -> FailureKind {
-        if matches!(self, Self::NotAMember(_)) {
-            return FailureKind::NotAMember;
+        match self {
+            Self::NotAMember(_) => FailureKind::NotAMember,
+            Self::AddressInUse { .. } => FailureKind::AddressInUse,
+            // These may hold the text of a server.
+            Self::Refused { .. }
+            | Self::TimedOut(_)
+            | Self::Unreachable { .. }
+            | Self::AllFailed(_)
+            | Self::Backup(_)
+            | Self::Diverged(_)
+            | Self::NotCompared(_) => FailureKind::of_text(&self.to_string()),
+            _ => FailureKind::Other,
         }
-        if matches!(self, Self::AddressInUse { .. }) {
-            return FailureKind::AddressInUse;
-        }
-        FailureKind::of_text(&self.to_string())
     }
 
     /// Returns whether the call may have taken effect, or may still. A refusal, or a search for the

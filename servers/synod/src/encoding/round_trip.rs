@@ -13,7 +13,6 @@ use serde::de::DeserializeOwned;
 use super::order::{Field, MAX_FIELDS, Step, Trial};
 use super::writer::Mode;
 use super::{EncodingError, MAX_STATE_DEPTH, decode_state, printable, write_with};
-use crate::failure::REORDERED;
 
 type Result<T> = std::result::Result<T, EncodingError>;
 
@@ -38,6 +37,15 @@ impl Trial {
     }
 }
 
+/// The warning about a sequence that is declared neither as a set nor as a list.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Undeclared {
+    #[error("{0}")]
+    Stable(String),
+    #[error("{0}; a snapshot reads back in another order")]
+    Reordered(String),
+}
+
 /// A digest that holds if some fields are lists.
 pub(crate) struct Survey {
     digest: u64,
@@ -60,7 +68,7 @@ impl Survey {
         &self,
         copy: impl Fn() -> Result<T>,
         hash: Hash<T>,
-    ) -> Result<(u64, Option<String>)> {
+    ) -> Result<(u64, Option<Undeclared>)> {
         if self.fields.is_empty() || are_lists(copy()?, hash, None)? {
             return Ok((self.digest, None));
         }
@@ -82,10 +90,11 @@ impl Survey {
         }
 
         let copy = copy()?;
-        let mut warning = advice(self.fields.iter().find(|it| !lists.contains(it)));
-        if Self::of(&copy, hash)?.digest != self.digest {
-            warning += REORDERED;
-        }
+        let advice = advice(self.fields.iter().find(|it| !lists.contains(it)));
+        let warning = match Self::of(&copy, hash)?.digest == self.digest {
+            true => Undeclared::Stable(advice),
+            false => Undeclared::Reordered(advice),
+        };
         let settled = Trial::new(Some(&lists), false).run(&copy, hash)?;
         Ok((settled.digest, Some(warning)))
     }

@@ -10,14 +10,14 @@ use super::contained;
 use super::stream::{Reader, chunks_of};
 use crate::api::Step;
 use crate::durable::{Durable, Result, Syncer, View};
-use crate::encoding::{encode_answer, failure};
+use crate::encoding::{encode_answer, failure, round_trip::Undeclared};
 use crate::replicated::{Replicated, Typed, answer, decode_entry};
 
 /// A key and its value.
 type Record = (Vec<u8>, Vec<u8>);
 
 /// The receiver of a warning that arises while chunks are read.
-type Warn = Box<dyn FnOnce(String) + Send>;
+type Warn = Box<dyn FnOnce(Undeclared) + Send>;
 
 /// A view over bytes.
 pub(super) type RawView = Box<dyn FnMut(&Bytes) -> Bytes + Send>;

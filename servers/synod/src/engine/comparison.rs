@@ -122,11 +122,11 @@ impl Engine {
         }
         // The shared state will own the chunks.
         let shared = Arc::downgrade(&self.shared);
-        let warn = Box::new(move |text| {
+        let warn = Box::new(move |warning| {
             if let Some(shared) = shared.upgrade()
                 && !std::mem::replace(&mut shared.lock().comparisons.has_warned, true)
             {
-                shared.tell(News::Warning(text));
+                shared.tell(News::Warning(format!("{warning}")));
             }
         });
         let freeze = || -> durable::Result<_> {

@@ -142,7 +142,8 @@ fn of<T: Serialize + DeserializeOwned + Send + 'static>(x: T) -> bytes::Bytes {
 fn settle<T: Serialize + DeserializeOwned>(state: T) -> (u64, Option<String>) {
     let bytes = encode(&state).unwrap();
     let survey = Survey::of(&state, digest).unwrap();
-    survey.settle::<T>(|| decode(&bytes), digest).unwrap()
+    let (digest, warning) = survey.settle::<T>(|| decode(&bytes), digest).unwrap();
+    (digest, warning.map(|it| it.to_string()))
 }
 
 fn warning<T: Serialize + DeserializeOwned>(state: T) -> String {

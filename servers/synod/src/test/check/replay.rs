@@ -13,10 +13,9 @@ use synod_core::{Chunks, ClusterId, Decode as _, Encode as _, LogIndex, StateMac
 use synod_sim::trace::{Trace, What, Who};
 
 use super::step::Step;
-use crate::encoding::round_trip::Survey;
+use crate::encoding::round_trip::{Survey, Undeclared};
 use crate::encoding::{self, decode, decode_result, decode_state, describe, encode_answer};
 use crate::engine::{Control, Engine, Options, SESSION, stored::thaw};
-use crate::failure::is_reordered;
 use crate::{Api, Replicated, Typed, durable::Result};
 
 pub(super) const SERDE: &str = "hint: serde must read exactly what it writes; check its attributes";
@@ -71,15 +70,15 @@ where
 
         // A warning alone passes: a sorted copy of a set is correct, and so is a full list.
         let (sender, warnings) = std::sync::mpsc::channel();
-        let warn = move |text| drop(sender.send(format!("a node {text}")));
+        let warn = move |warning| drop(sender.send(warning));
         let chunks = engine.app.comparable_bytes(Box::new(warn))?;
         chunks.map(Chunks::collect_bytes).transpose()?;
         match warnings.try_recv().ok() {
-            Some(warning) if is_reordered(&warning) => Err(warning.into()),
+            Some(warning @ Undeclared::Reordered(_)) => Err(format!("a node {warning}").into()),
             warning => Ok(Seen {
                 output,
                 state,
-                warning,
+                warning: warning.map(|it| format!("a node {it}")),
             }),
         }
     };
