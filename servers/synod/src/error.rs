@@ -154,6 +154,11 @@ impl RequestError {
         }
     }
 
+    /// Returns whether the cause ends once the disks have room, or a rollout is complete.
+    pub(crate) fn is_temporary(&self) -> bool {
+        [FailureKind::DiskFull, FailureKind::NeedsUpgrade].contains(&self.kind())
+    }
+
     /// Returns whether the command may have changed the state. If not, it is safe to submit it again.
     #[must_use]
     pub const fn may_have_effect(&self) -> bool {

@@ -10,7 +10,6 @@ use synod_limit::distributed::{Request, Store, StoreError, Verdict};
 use super::Client;
 use crate::builtin::limits::{LimitState, TableTime};
 use crate::error::RequestError;
-use crate::failure::FailureKind;
 
 /// How long a command is retried. Its caller has usually given up by then, and it should not be counted much later.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -95,14 +94,7 @@ fn classify(error: RequestError) -> StoreError {
         | RequestError::Overloaded(_)
         | RequestError::ClusterReplaced(_) => StoreError::Unreachable(why),
         RequestError::Unknown { .. } | RequestError::ResultLost(_) => StoreError::Unknown(why),
-        RequestError::Refused(_)
-            if matches!(
-                error.kind(),
-                FailureKind::DiskFull | FailureKind::NeedsUpgrade
-            ) =>
-        {
-            StoreError::Unreachable(why)
-        }
+        RequestError::Refused(_) if error.is_temporary() => StoreError::Unreachable(why),
         RequestError::Refused(_) => {
             StoreError::Unusable(format!("{why}; check that this cluster serves limits"))
         }

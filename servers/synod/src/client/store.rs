@@ -14,7 +14,6 @@ use crate::builtin::store::{
 };
 use crate::encoding::decode_result;
 use crate::error::RequestError;
-use crate::failure::FailureKind;
 
 /// How long a generator of ids waits at its start for a cluster without a leader, as locks do.
 const OUTAGE: Duration = Duration::from_secs(90);
@@ -125,15 +124,7 @@ pub(super) fn store_error(error: RequestError) -> StoreError {
             StoreError::Unreachable(why)
         }
         RequestError::Unknown { .. } | RequestError::ResultLost(_) => StoreError::Unknown(why),
-        // The cluster continues once its disks have room, or its rollout is complete.
-        RequestError::Refused(_)
-            if matches!(
-                error.kind(),
-                FailureKind::DiskFull | FailureKind::NeedsUpgrade
-            ) =>
-        {
-            StoreError::Unreachable(why)
-        }
+        RequestError::Refused(_) if error.is_temporary() => StoreError::Unreachable(why),
         RequestError::Refused(_)
         | RequestError::Stopped(_)
         | RequestError::ClusterReplaced(_)
