@@ -6,6 +6,7 @@ use clap::builder::TypedValueParser;
 use clap::value_parser;
 use synod::core::NodeId;
 use synod::wording::Labels;
+pub(crate) use synod::wording::printable;
 
 /// Formats a value that may be unknown.
 pub(crate) fn or_dash(value: Option<impl ToString>) -> String {
@@ -32,19 +33,6 @@ pub(crate) fn age(ms: u64) -> String {
         s @ 3600..86_400 => format!("{}h{:02}m", s / 3600, s / 60 % 60),
         s => format!("{}d{:02}h", s / 86_400, s / 3600 % 24),
     }
-}
-
-/// Escapes control characters, so that text from a node or a file cannot steer the terminal.
-pub(crate) fn printable(text: &str) -> String {
-    let mut out = String::new();
-    for c in text.chars() {
-        if c.is_control() {
-            out.extend(c.escape_default());
-        } else {
-            out.push(c);
-        }
-    }
-    out
 }
 
 /// Returns a parser for 1 to `most` seconds.

@@ -153,6 +153,20 @@ pub(crate) fn as_text(text: impl ToString) -> String {
     format!("{text:?}")
 }
 
+/// Escapes control characters, so that text from a node or a file cannot steer the terminal.
+#[must_use]
+pub fn printable(text: &str) -> String {
+    let mut out = String::new();
+    for c in text.chars() {
+        if c.is_control() {
+            out.extend(c.escape_default());
+        } else {
+            out.push(c);
+        }
+    }
+    out
+}
+
 /// Puts names in the place of the ids, `123` or `n123`, in a text that a server has sent or that a
 /// released variant holds.
 #[must_use]

@@ -6,7 +6,7 @@ use synod_core::NodeId;
 use synod_node::backup::BackupError;
 
 use crate::addresses::AddressError;
-use crate::failure::FailureKind;
+use crate::failure::{FailureKind, printable};
 use crate::verification::Verification;
 use crate::wire::Response;
 
@@ -155,15 +155,8 @@ impl AdminError {
 
 /// Returns the reason in a response. Control characters are escaped, because it may be printed to a terminal.
 pub(super) fn reason(response: Response) -> String {
-    let escape = |c: char| {
-        if c.is_control() {
-            c.escape_default().to_string()
-        } else {
-            c.into()
-        }
-    };
     match response {
-        Response::Refused(_, why) | Response::Unfinished(why) => why.chars().map(escape).collect(),
+        Response::Refused(_, why) | Response::Unfinished(why) => printable(&why),
         Response::Unknown => "the change is not known to be committed".into(),
         Response::Call(_)
         | Response::Done(_)
