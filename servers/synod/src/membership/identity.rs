@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use synod_core::NodeId;
+use synod_core::machine::labels::FIRST_RANDOM;
 use synod_core::replication::StoredNode;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -207,5 +208,5 @@ impl Setup {
 
 /// Returns an id that people can read out. Two nodes share it with a chance of one in 900 million.
 const fn nine_digits(random: u64) -> NodeId {
-    NodeId(100_000_000 + random % 900_000_000)
+    NodeId(FIRST_RANDOM + random % 900_000_000)
 }
