@@ -125,6 +125,7 @@ impl From<&NodeError> for FailureKind {
         match error {
             NodeError::Storage(error) => Self::of_storage(error),
             NodeError::FailStop(stop) if stop.rule == STORAGE_RULE => Self::LostData,
+            NodeError::FailStop(stop) => Self::of_text(&stop.evidence),
             NodeError::StateMachineAhead { .. } => Self::LostData,
             NodeError::Panicked(_) | NodeError::Restore { .. } | NodeError::Batch(_) => {
                 Self::of_text(&error.to_string())
