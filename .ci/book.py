@@ -24,7 +24,15 @@ from typing import Any
 
 import book_check
 import book_contents
-from book_links import DOCS_RS, SCHEDULES, Book, Crate, Module, localise, modules_of_pages
+from book_links import (
+    DOCS_RS,
+    SCHEDULES,
+    Book,
+    Crate,
+    Module,
+    localise,
+    modules_of_pages,
+)
 
 ROOT = Path(__file__).resolve().parent.parent
 MDBOOK = "0.5"
