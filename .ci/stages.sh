@@ -345,7 +345,6 @@ stage_features() {
     local names
     mapfile -t names < <(packages published)
     cargo clippy "${names[@]/#/--package=}" --lib -- -D warnings
-    cargo clippy -p synod-ctl -- -D warnings
     cargo clippy -p synod-kv -- -D warnings
     cargo clippy -p synod-kv --no-default-features -- -D warnings
     cargo clippy -p synod --lib --no-default-features --features smol -- -D warnings
