@@ -9,6 +9,7 @@ from typing import ClassVar
 
 import changed
 import manual
+import panics
 import released_changes
 import released_exceptions
 import results
@@ -41,6 +42,19 @@ class Results(unittest.TestCase):
         self.assertIn("without a reason", self.complaints("test src/lib.rs - Raft (line 3) ... ignored"))
         self.assertIn("0 are named", self.complaints("test kills ... some output"))
         self.assertIn("no test has passed", self.complaints("", passed=0, ignored=0))
+
+
+class Panics(unittest.TestCase):
+    PANIC = "thread 'a' (7) panicked at a.rs:1:2:\nunequal\n  left: 2\nstack backtrace:\n   0: unwind\n"
+    END = "\nfailures:\n    a\n\ntest result: FAILED.\n"
+
+    def test_a_failure_has_its_place_and_message_with_either_harness(self) -> None:
+        captured = f"failures:\n\n---- a stdout ----\n{self.PANIC}{self.END}"
+        printed = f"{self.PANIC}failures:\n\n---- a ----\ntest panicked: unequal\n  left: 2\n{self.END}"
+        self.assertEqual(panics.summary(captured + printed), ["FAILED a: panicked at a.rs:1:2: unequal left: 2"] * 2)
+
+    def test_the_panic_of_a_test_that_passes_is_left_out(self) -> None:
+        self.assertEqual(panics.summary(f"{self.PANIC}\ntest result: ok.\n"), [])
 
 
 class Exceptions(unittest.TestCase):
