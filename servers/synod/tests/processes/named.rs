@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use synod::{Protocol, ReadLevel, Server};
+use synod_testkit::wait::eventually;
 
-use crate::pods::{Log, Pods};
+use crate::pods::{Log, Pods, abort_start};
 use crate::support::{
     PATIENCE, Site, all_ready, assert_says, fails_with, free_address, on_all, on_each_log, patient,
     refuses, serve,
@@ -255,11 +256,14 @@ async fn a_withdrawn_recovery_keeps_the_writes_that_the_survivor_lacks() {
             std::fs::rename(pods.data(k), aside).unwrap();
         }
         (0..3).for_each(|k| pods.start(k));
-        pods.order_recovery(2).await;
+        let survivor = pods.started(2).await.node().node().0;
+        let admin = pods.admin(2);
+        eventually(async || admin.recover(survivor).await.is_ok()).await;
+        pods.started(2).await.stopped().await.unwrap();
 
         std::fs::remove_file(pods.data(2).join("recover")).unwrap();
         for (k, aside) in aside.iter().enumerate() {
-            pods.abort(k).await;
+            abort_start(&mut pods, k).await;
             std::fs::rename(aside, pods.data(k)).unwrap();
         }
         pods.found().await;

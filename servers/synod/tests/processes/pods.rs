@@ -171,27 +171,14 @@ impl Pods {
         std::fs::remove_dir_all(self.data(k)).unwrap();
     }
 
-    /// Ends pod `k` while it waits in its start, and deletes its directory.
-    pub(crate) async fn abort(&mut self, k: usize) {
-        self.starting.remove(&k).unwrap().abort();
-        let is_free = |address| std::net::TcpListener::bind(address).is_ok();
-        eventually(async || self.addresses[k].iter().all(is_free)).await;
-        eventually(async || std::fs::remove_dir_all(self.data(k)).is_ok()).await;
-    }
-
-    /// Orders the recovery from pod `k`, and restarts it.
+    /// Orders the recovery from pod `k` as soon as it accepts that, and restarts it.
     pub(crate) async fn recover(&mut self, k: usize) {
-        self.order_recovery(k).await;
-        self.start(k);
-    }
-
-    /// Orders the recovery from pod `k` as soon as it accepts that, and waits until it has stopped.
-    pub(crate) async fn order_recovery(&mut self, k: usize) {
         let survivor = self.started(k).await.node().node().0;
         let admin = self.admin(k);
         eventually(async || admin.recover(survivor).await.is_ok()).await;
 
         self.started(k).await.stopped().await.unwrap();
+        self.start(k);
     }
 
     /// Waits until pod `k` votes, and the cluster has `count` members.
@@ -205,4 +192,12 @@ impl Pods {
         let voted = node.wait_for_status(votes, PATIENCE).await;
         voted.unwrap_or_else(|error| panic!("{error}: {}", self.log.text()));
     }
+}
+
+/// Ends pod `k` while it waits in its start, and deletes its directory.
+pub(crate) async fn abort_start(pods: &mut Pods, k: usize) {
+    pods.starting.remove(&k).unwrap().abort();
+    let is_free = |address| std::net::TcpListener::bind(address).is_ok();
+    eventually(async || pods.addresses[k].iter().all(is_free)).await;
+    eventually(async || std::fs::remove_dir_all(pods.data(k)).is_ok()).await;
 }

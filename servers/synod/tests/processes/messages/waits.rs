@@ -5,7 +5,7 @@ use std::time::Duration;
 use synod::{ClientBuilder, Protocol};
 use synod_testkit::wait::eventually;
 
-use crate::pods::{Log, Pods};
+use crate::pods::{Log, Pods, abort_start};
 use crate::support::{Counters, PATIENCE};
 
 /// Returns pods whose events go to the log of a scene.
@@ -37,7 +37,7 @@ pub(super) async fn init(log: Log) {
     };
     refusal(&admin, "only one of p1").await;
 
-    pods.abort(1).await;
+    abort_start(&mut pods, 1).await;
     pods.start(1);
     log.says(&["p0: ", "present and empty: p2 at"]).await;
     refusal(&admin.with_timeout(Duration::ZERO), "does not answer").await;
