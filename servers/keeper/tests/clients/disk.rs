@@ -82,6 +82,8 @@ pub(crate) fn a_full_disk_refuses_new_data_and_keeps_sessions(options: &str) {
     let mut other = Client::connect(ensemble.addresses[leader]).unwrap();
     for number in 0..created {
         call(&mut other, &delete(&format!("/{number}")));
+        // This client sends no pings, and the deletes may outlast its session.
+        call(&mut client, &exists("/own", false));
     }
     accepts(&mut client, &small);
     (0..3).for_each(|server| ensemble.wait_until_serving(server));

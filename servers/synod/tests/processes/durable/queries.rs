@@ -52,6 +52,8 @@ impl Lab {
             runtime(id as usize - 1).spawn(start).map(Result::unwrap)
         });
         let servers = soon(started).await.unwrap();
+        // Or the client may find a node only later, and then move a watch to it.
+        crate::support::all_founded(&servers).await;
         let remote = cluster.client().build().unwrap().with_timeout(PATIENCE);
         remote.submit(add("a")).await.unwrap();
         all_ready(&servers).await;
@@ -70,6 +72,19 @@ impl Lab {
 
     fn queries(&self) -> usize {
         self.disks.iter().map(|disk| disk.count("query")).sum()
+    }
+
+    /// Waits for `time`. Returns whether this thread has stalled meanwhile, or the events have a
+    /// change of a role. A client rightly repeats its query after either.
+    async fn is_disturbed_within(&self, time: Duration) -> bool {
+        let began = std::time::Instant::now();
+        let mut has_stalled = false;
+        while began.elapsed() < time {
+            let before = std::time::Instant::now();
+            sleep(LONG / 50).await;
+            has_stalled |= before.elapsed() > LONG / 10;
+        }
+        has_stalled || self.events.has(&[" in term "])
     }
 
     /// Starts a query that waits after it has read. Returns it with the position of its node.
@@ -113,16 +128,27 @@ async fn a_slow_query_runs_once_and_warns_without_views() {
             }
         };
         lab.hold("query");
+        lab.events.clear();
         let release = async {
-            sleep(LONG).await;
+            let asked = std::time::Instant::now();
+            eventually(async || lab.queries() > 0).await;
+            // The first attempt may then end before its first keep-alive.
+            let is_late = asked.elapsed() > LONG / 8;
+            let is_disturbed = lab.is_disturbed_within(LONG).await;
             lab.hold("");
+            is_late || is_disturbed
         };
-        assert_eq!(tokio::join!(answer, release).0.unwrap(), "v1 a");
-        assert_eq!(lab.queries(), 1, "{views} views, {place} {kind}");
+        let (mut may_repeat, answer) = futures::join!(release, answer);
+        assert_eq!(answer.unwrap(), "v1 a");
+        let name = format!("{views} views, {place} {kind}");
+        assert!(lab.queries() == 1 || may_repeat, "{name}");
         if kind == "watch" {
-            timeout(LONG, watch.next()).await.unwrap_err();
+            let next = timeout(LONG, watch.next());
+            let (is_disturbed, next) = futures::join!(lab.is_disturbed_within(LONG), next);
+            next.unwrap_err();
             // An election on a busy machine adds an entry, after which a watch must ask again.
-            assert!(lab.queries() == 1 || last().await > before, "{place}");
+            may_repeat |= is_disturbed || last().await > before;
+            assert!(lab.queries() == 1 || may_repeat, "{name}, later polls");
         }
 
         let warns = || lab.events.has(&["s because of the query None"]);
@@ -204,8 +230,9 @@ async fn a_client_leaves_a_node_that_freezes_during_its_report() {
     })
     .await;
     let (report, at) = lab.report(&lab.remote.with_timeout(PATIENCE / 3)).await;
-    sleep(LONG / 2).await;
-    assert_eq!(lab.queries(), 1);
+    lab.events.clear();
+    let may_repeat = lab.is_disturbed_within(LONG / 2).await;
+    assert!(lab.queries() == 1 || may_repeat);
 
     let (thaw, frozen) = std::sync::mpsc::channel::<()>();
     runtimes[at].spawn(async move { frozen.recv() });
