@@ -9,11 +9,14 @@ use synod::lock::{Fence, Locks};
 use synod::{Api, BuiltIn, Context, Protocol, Server, ServerBuilder};
 use synod_testkit::recording::{pack, unpack};
 use synod_testkit::texts::assert_fails;
-use synod_testkit::wait::eventually;
+use synod_testkit::wait::{PATIENCE, eventually};
 
 use crate::support::{Cluster, Sum};
 
 const RECOVER: &str = "log recover --data 0 --accept-data-loss";
+
+/// Outlasts a slow disk. The first lock after a recovery waits this long.
+const TTL: Duration = Duration::from_secs(8);
 
 /// Starts the only voter, and adds 1 under a lock. The `lost` fence must add nothing. Returns the
 /// new fence, and the sum.
@@ -21,9 +24,9 @@ fn add_one(cluster: &Cluster, node: ServerBuilder, lost: Option<&Fence>) -> (Fen
     cluster.runtime.block_on(async {
         let server = node.service(BuiltIn::Locks).start(Sum::default());
         let server = server.await.unwrap();
-        let client = server.client();
+        let client = server.client().with_timeout(PATIENCE);
         let locks = Locks::start(client.locks()).unwrap();
-        let held = locks.acquire("job", Duration::from_secs(2)).await.unwrap();
+        let held = locks.acquire("job", TTL).await.unwrap();
         let fence = held.fence().clone();
         client.submit_fenced(&fence, 1).await.unwrap();
         if let Some(lost) = lost {

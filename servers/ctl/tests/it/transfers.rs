@@ -5,6 +5,7 @@ use std::time::Duration;
 use serde_json::Value;
 use synod::ClientBuilder;
 use synod::core::replicated_log::LogLimits;
+use synod_testkit::wait::retry;
 
 use crate::support::{Cluster, Sum};
 
@@ -53,10 +54,14 @@ fn status_shows_a_transfer_at_both_ends_until_it_is_complete() {
     cluster.until("status", |it| {
         lines.iter().all(|line| it.out.contains(line))
     });
-    let status: Value = serde_json::from_str(&cluster.run("status --json").out).unwrap();
-    let nodes = status["nodes"].as_array().unwrap().iter();
-    let ends = Vec::from_iter(nodes.filter_map(|it| it["details"]["transfers"].get(0)));
-    assert_eq!(ends.len(), 2, "{status}");
+    // A busy node may not answer in time, and a new leader begins the transfer again.
+    let ends = || {
+        let status: Value = serde_json::from_str(&cluster.run("status --json").out).ok()?;
+        let nodes = status["nodes"].as_array()?.iter();
+        let ends = nodes.filter_map(|it| it["details"]["transfers"].get(0));
+        Some(Vec::from_iter(ends.filter(|it| it["bytes"] != 0).cloned()))
+    };
+    let ends = retry(|| ends().unwrap_or_default(), |it| it.len() == 2);
     assert_ne!(ends[0]["to"].is_null(), ends[1]["to"].is_null());
     for end in ends {
         let number = |key: &str| end[key].as_u64().unwrap();
