@@ -18,6 +18,7 @@
 //! | `with_quorum` | settings with one quorum system for elections and commits |
 
 pub(crate) mod catch_up;
+mod counters;
 mod disks;
 mod failover;
 mod forwarding;
