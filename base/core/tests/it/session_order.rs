@@ -112,3 +112,36 @@ fn the_changed_records_rebuild_the_table() {
         assert!(deletions > 0, "seed {seed} evicts no session");
     }
 }
+
+#[test]
+fn a_retry_gets_the_first_response_beyond_32_bits_and_at_the_last_number() {
+    for last in [(1 << 32) + 1, u64::MAX] {
+        let mut table = SessionTable::new(SessionLimits::default());
+        let first = last - 3;
+        let client = ClientId(LogIndex(1));
+        let open = SessionCommand::Open {
+            nonce: 1,
+            time: first,
+        };
+        give(&mut table, 1, open);
+        let command = |seq, text: &'static str| SessionCommand::Command {
+            client,
+            seq,
+            below: seq - 1,
+            time: seq,
+            command: text.into(),
+        };
+        let mut index = 2;
+        for seq in first..=last {
+            for text in ["first", "retry"] {
+                let response = give(&mut table, index, command(seq, text));
+                assert_eq!(response, SessionResponse::Done("first".into()));
+                table = SessionTable::decode_all(table.to_bytes()).unwrap();
+                index += 1;
+            }
+        }
+        let late = give(&mut table, index, command(first, "late"));
+        assert_eq!(late, SessionResponse::Stale);
+        assert_eq!(table.clock(), last);
+    }
+}
