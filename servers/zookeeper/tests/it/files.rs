@@ -1,5 +1,6 @@
 //! ZooKeeper's snapshots and logs. The tests write both formats themselves, field by field.
 
+mod counters;
 mod damage;
 mod fuzzy;
 mod sessions;
