@@ -42,6 +42,9 @@ pub enum Error {
     /// This node has left the cluster or is leaving it, or its task has ended.
     #[error("this node has left the cluster")]
     Left,
+    /// The tags have changed 2³² - 1 times since this node started, so they have no next version.
+    #[error("the tags have changed 4294967295 times, which is the limit; restart this node")]
+    TagVersion,
 }
 
 synod_core::debug_as_display!(Error);

@@ -125,8 +125,8 @@ impl Gossip {
     ///
     /// # Errors
     ///
-    /// [`Error`] if the key is not a valid name, if all tags together exceed 384 bytes, or if this
-    /// node has left.
+    /// [`Error`] if the key is not a valid name, if all tags together exceed 384 bytes, if they
+    /// have [no next version](Error::TagVersion), or if this node has left.
     pub async fn set_tag(&self, key: &str, value: impl Into<String>) -> Result<(), Error> {
         self.change_tag(key.into(), Some(value.into())).await
     }
@@ -135,7 +135,7 @@ impl Gossip {
     ///
     /// # Errors
     ///
-    /// [`Error::Left`].
+    /// [`Error::Left`] or [`Error::TagVersion`].
     pub async fn remove_tag(&self, key: &str) -> Result<(), Error> {
         self.change_tag(key.into(), None).await
     }

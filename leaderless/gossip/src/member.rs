@@ -95,8 +95,10 @@ impl Member {
             Some(value) => tags.insert(key, value),
             None => tags.remove(key),
         };
+        // Peers ignore tags whose version is not higher than the one that they have.
+        let version = self.version().checked_add(1).ok_or(Error::TagVersion)?;
         Ok(Self::new(&Record {
-            version: self.version().saturating_add(1),
+            version,
             tags: &join_tags(&tags)?,
             ..self.record(Incarnation(0))
         }))
@@ -134,4 +136,24 @@ pub(crate) fn join_tags(tags: &BTreeMap<&str, &str>) -> Result<String, Error> {
     }
     check_range("the size of all tags in bytes", text.len(), 0..=TAG_BYTES)?;
     Ok(text)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_change_after_the_last_version_is_refused() {
+        let member = Member::new(&Record {
+            life: Life(1),
+            incarnation: Incarnation(0),
+            version: u32::MAX - 1,
+            address: ([127, 0, 0, 1], 1).into(),
+            name: "a",
+            tags: "",
+        });
+        let last = member.with_tag("load", Some("1")).unwrap();
+        assert_eq!(last.version(), u32::MAX);
+        assert_eq!(last.with_tag("load", None).err(), Some(Error::TagVersion));
+    }
 }
