@@ -19,6 +19,7 @@
 //!
 #![doc = include_str!("../README.md")]
 #![cfg_attr(docsrs, feature(doc_cfg))]
+#![cfg_attr(doc, allow(unexpected_cfgs, reason = "see manual.rs"))]
 
 // Only this crate knows all protocols. Each module imports only from those listed before it.
 // - `failure` has the kinds of errors, and `cause` the conditions whose text has names and advice.

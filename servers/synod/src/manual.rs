@@ -10,7 +10,6 @@
            search the pages, run `python3 .ci/book.py serve` in a checkout. On docs.rs, these \
            modules have the whole text."
 )]
-#![allow(unexpected_cfgs, reason = "only rustdoc gets `synod_manual`")]
 #![allow(rustdoc::all, reason = "the stage `book` checks the pages")]
 
 #[cfg(synod_manual)]
