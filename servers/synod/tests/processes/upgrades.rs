@@ -151,6 +151,21 @@ impl Replicated for Cents {
 /// A payment in the first release.
 const PAY_100: first::Command = first::Command::Pay(100);
 
+/// Submits `Clear` until its outcome is known. A server pauses before it refuses a version, so a
+/// short stall ends the client's first attempt, and leaves that in doubt.
+async fn try_clear<S>(server: &Server<S>) -> Result<S::Response, RequestError>
+where
+    S: synod::Api<Command = Command>,
+{
+    let mut result = None;
+    eventually(async || {
+        result = Some(server.client().submit(Command::Clear).await);
+        !matches!(result, Some(Err(RequestError::Unknown { .. })))
+    })
+    .await;
+    result.unwrap()
+}
+
 fn refusal<T: std::fmt::Debug>(result: Result<T, RequestError>) -> String {
     match result {
         Err(RequestError::Refused(why)) => why,
@@ -170,7 +185,7 @@ async fn the_version_rises_with_the_last_member_and_old_commands_keep_their_effe
         let mut new: Vec<Server<Till>> = Vec::new();
         for (id, old) in (1..).zip(&old) {
             if let Some(upgraded) = new.last() {
-                let why = refusal(upgraded.client().submit(Command::Clear).await);
+                let why = refusal(try_clear(upgraded).await);
                 assert_eq!(
                     RequestError::Refused(why.clone()).kind(),
                     synod::FailureKind::NeedsUpgrade
@@ -226,10 +241,10 @@ async fn the_version_does_not_rise_for_a_member_that_may_have_been_downgraded() 
         new
     };
     let (one, two) = (upgrade(1).await, upgrade(2).await);
-    assert!(refusal(two.client().submit(Command::Clear).await).ends_with(": node 3"));
+    assert!(refusal(try_clear(&two).await).ends_with(": node 3"));
     one.shutdown().await.unwrap();
     let _three = upgrade(3).await;
-    let why = refusal(two.client().submit(Command::Clear).await);
+    let why = refusal(try_clear(&two).await);
     assert!(why.ends_with(": node 1"), "{why}");
     let one = cluster.node(1).start(first::Till::default()).await.unwrap();
     assert_eq!(one.client().submit(PAY_100).await, Ok(4));
@@ -247,7 +262,7 @@ async fn a_new_variant_is_refused_without_a_version_while_a_member_lacks_it() {
     eventually(knows_both).await;
     old[0].shutdown().await.unwrap();
     let one = cluster.node(1).start(Careless::default()).await.unwrap();
-    let why = refusal(one.client().submit(Command::Clear).await);
+    let why = refusal(try_clear(&one).await);
     assert_eq!(
         why,
         "node 2 does not know the command `Clear`; upgrade or remove it"
