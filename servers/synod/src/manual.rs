@@ -33,7 +33,7 @@ macro_rules! page {
     };
 }
 
-page! { architecture, "dev/docs/architecture.md" }
+page! { architecture, "docs/architecture.md" }
 page! { glossary, "docs/glossary.md" }
 page! { guarantees, "docs/guarantees.md" }
 page! { releases, "docs/releases.md" }
