@@ -9,14 +9,14 @@ use fjall::Slice;
 pub(super) type Row = (Slice, Slice);
 
 /// The two ends of a range, as positions in an array.
-#[derive(Clone, Copy)]
-enum End {
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum End {
     Front,
     Back,
 }
 
 impl End {
-    fn take<T>(self, from: &mut impl DoubleEndedIterator<Item = T>) -> Option<T> {
+    pub(super) fn take<T>(self, from: &mut impl DoubleEndedIterator<Item = T>) -> Option<T> {
         match self {
             Self::Front => from.next(),
             Self::Back => from.next_back(),
