@@ -51,6 +51,13 @@ impl ConfigBuilder {
         self
     }
 
+    /// Returns the value of [`witness`](Self::witness). For `synod`.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn is_witness(&self) -> bool {
+        self.config.witness
+    }
+
     /// Limits all snapshot transfers in the cluster together while this node leads. A transfer must end before the sender
     /// replaces its snapshot, or it starts again. Default: no limit.
     #[must_use]

@@ -22,7 +22,7 @@ use crate::membership::{Lifecycle, Peers, Setup, Volume};
 use crate::recovery_order::{Order, Step};
 use crate::runtime::{Runtime, fresh_seed};
 use crate::server::builder::{WrapStorage, adjusted, ignored_settings};
-use crate::server::protocol::{Builders, examine};
+use crate::server::protocol::{Builders, Protocol, examine};
 use crate::server::reporter::event::Event;
 use crate::server::settings::{Settings, validation};
 use crate::server::storage::data_directory::{self, Markers};
@@ -131,7 +131,8 @@ impl Opened {
         }
         let marker = restored.snapshot.as_ref().filter(|it| it.size == 0);
         // A witness cannot export a state for a replica that needs one.
-        if marker.is_some() && settings.is_witness && engine.is_transactional() {
+        let is_witness = settings.protocol == Protocol::Raft && builders.raft.is_witness();
+        if marker.is_some() && is_witness && engine.is_transactional() {
             let why = "the database of this node is its snapshot; start the witness on an empty \
                        directory and an empty database, and replace this node";
             return Err(StartError::setting("witness", why));

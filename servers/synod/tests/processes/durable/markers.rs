@@ -350,11 +350,12 @@ async fn a_node_without_peers_and_one_with_a_witness_store_whole_snapshots() {
 async fn a_witness_needs_raft_and_a_whole_snapshot() {
     let marked = Marked::found(MemoryCluster::new(2), Protocol::Raft, 100).await;
     marked.servers[1].shutdown().await.unwrap();
-    for (protocol, why) in [
-        (Protocol::Zab, "needs Raft"),
-        (Protocol::Raft, "is its snapshot"),
+    let node = || marked.cluster.node(2);
+    for (node, why) in [
+        (node().protocol(Protocol::Zab).witness(true), "needs Raft"),
+        (node().witness(true), "is its snapshot"),
+        (node().raft(|raft| raft.witness(true)), "is its snapshot"),
     ] {
-        let node = marked.cluster.node(2).protocol(protocol).witness(true);
         let error = node
             .start_durable(marked.disks[1].open())
             .await
