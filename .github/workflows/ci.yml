@@ -56,6 +56,12 @@ jobs:
       - env:
           STAGES: ${{ matrix.stages }}
         run: xargs bash .ci/run <<<"$STAGES"
+      - if: always() && contains(matrix.stages, 'soak')
+        uses: actions/upload-artifact@v4
+        with:
+          name: ${{ matrix.stages }}
+          # The page, the histories and the logs.
+          path: target/tmp/soak-*/*.*
 
   # The two commands of README.md on the real systems.
   systems:

@@ -143,5 +143,6 @@ pub mod results {
     page! { services, "bench/results/services.md" }
     page! { shards, "bench/results/shards.md" }
     page! { simulation, "bench/results/simulation.md" }
+    page! { soak, "bench/results/soak.md" }
     page! { znodes, "bench/results/znodes.md" }
 }

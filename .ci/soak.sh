@@ -1,0 +1,11 @@
+# shellcheck shell=bash
+# The soaks of the nightly run. Each one fills a job of the workflow, together with its build.
+
+stage_soak_raft() { soak raft tables; }
+stage_soak_paxos() { soak multi-paxos memory; }
+stage_soak_zab() { soak zab memory; }
+stage_soak_keeper() { soak zab keeper; }
+
+soak() {
+    SYNOD_PROTOCOL=$1 cargo test -p synod-kv --test processes -- --soak "$2" 45
+}
