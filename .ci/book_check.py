@@ -30,7 +30,16 @@ SEARCHES = {
 }
 FIRST_RESULTS = 5
 # Here the page must be the first result, because the steps for another crate would mislead an operator.
-URGENT_SEARCHES = {"lost disk": "operating/replacing.html"}
+URGENT_SEARCHES = {
+    "lost disk": "operating/replacing.html",
+    "leader keeps changing": "operating/monitoring.html#changing-the-election-time-out",
+    "leader flapping": "operating/monitoring.html#changing-the-election-time-out",
+    "downgrade": "releases.html#going-back",
+    "rollback": "releases.html#going-back",
+    "corrupt": "operating/disk.html#damaged-files",
+    "rotate certificate": "operating/tls.html#rotating-a-certificate",
+    "rolling upgrade": "operating/restarting.html#rolling-restart-or-rolling-upgrade",
+}
 
 # In seconds. The stage runs at the lowest priority, beside the tests.
 PATIENCE = 900

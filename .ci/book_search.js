@@ -8,6 +8,14 @@ const WEIGHTS = [
   [/^repository\/|^reference\//, 0.85],
 ];
 
+// What an operator types in an emergency, and the section that must come first. The index prefers
+// headings, and ours use other words. The section must still contain a word of the search.
+const FIRST = [
+  [/leader (keeps chang|flap)|flapping/i, "operating/monitoring.html#changing-the-election-time-out"],
+  [/downgrad|^roll ?back$/i, "releases.html#going-back"],
+  [/corrupt/i, "operating/disk.html#damaged-files"],
+];
+
 const unweighted = elasticlunr.Index.prototype.search;
 elasticlunr.Index.prototype.search = function (words, options) {
   const tokens = elasticlunr.tokenizer(words).flatMap((word) => tokensFor(word, this));
@@ -16,7 +24,9 @@ elasticlunr.Index.prototype.search = function (words, options) {
     const page = window.search.doc_urls[result.ref];
     result.score *= WEIGHTS.find(([pattern]) => pattern.test(page))?.[1] ?? 1;
   }
-  return results.sort((a, b) => b.score - a.score);
+  const first = FIRST.find(([pattern]) => pattern.test(words))?.[1];
+  const isFirst = (result) => window.search.doc_urls[result.ref] === first;
+  return results.sort((a, b) => isFirst(b) - isFirst(a) || b.score - a.score);
 };
 
 // The index has `RestoreOptions::index_gap` as one token. If no token begins with a word, such as
