@@ -17,7 +17,7 @@ use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use synod::StartError;
 use synod_monitor::Task;
-use synod_time::{Clock as _, timeout};
+use synod_time::timeout;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio::task::{AbortHandle, JoinSet};
@@ -112,7 +112,7 @@ async fn accept(listener: Option<TcpListener>, site: Site, shared: &Arc<Shared>)
         });
         task.attempted(shared.now(), &accepted);
         let Ok(connection) = accepted else {
-            shared.clock.sleep_until(shared.now() + PAUSE).await;
+            shared.sleep(PAUSE).await;
             continue;
         };
         while connections.try_join_next().is_some() {}

@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures::FutureExt as _;
 use futures::future::{self, BoxFuture};
 use synod::{NodeError, Server, ServerBuilder};
-use synod_time::{Backoff, Clock as _};
+use synod_time::Backoff;
 use tokio::sync::Notify;
 use tokio::task::{JoinError, JoinSet};
 use tracing::Instrument as _;
@@ -246,8 +246,7 @@ async fn catch_up(shared: &Shared, server: &Server) -> Result<(), Error> {
         if ready.is_ok() && members::is_listed_ensemble(shared, server).await {
             break;
         }
-        let pause = PAUSES.ceiling(attempt);
-        shared.clock.sleep_until(shared.now() + pause).await;
+        shared.sleep(PAUSES.ceiling(attempt)).await;
     }
     migration::arrive(shared, server).await?;
     members::publish_list(shared, server).await;
@@ -262,8 +261,7 @@ async fn prepare_restart(shared: &Shared, server: &Server) -> ! {
     let mut listed = shared.config.members.clone();
     let (mut was_read_only, mut was_recorded) = (false, false);
     loop {
-        let pause = members::INTERVAL;
-        shared.clock.sleep_until(shared.now() + pause).await;
+        shared.sleep(members::INTERVAL).await;
         if shared.node.get().is_none() {
             continue;
         }
@@ -291,8 +289,7 @@ async fn prepare_restart(shared: &Shared, server: &Server) -> ! {
 async fn until<F: Future<Output = bool>>(shared: &Shared, condition: impl Fn() -> F) {
     let mut attempts = 0_u32;
     while !condition().await {
-        let pause = PAUSES.ceiling(attempts);
-        shared.clock.sleep_until(shared.now() + pause).await;
+        shared.sleep(PAUSES.ceiling(attempts)).await;
         attempts = attempts.saturating_add(1);
     }
 }

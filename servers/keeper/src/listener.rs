@@ -9,7 +9,6 @@ use std::time::Duration;
 use futures::future::select_all;
 use socket2::SockRef;
 use synod_monitor::Task;
-use synod_time::Clock as _;
 use tokio::net::{TcpListener, TcpSocket, TcpStream, lookup_host};
 use tokio::task::JoinSet;
 
@@ -137,7 +136,7 @@ async fn run(shared: &Arc<Shared>, mut ports: Vec<Port>, connections: &mut JoinS
             }
             Err(error) => {
                 task.failed(shared.now(), error);
-                shared.clock.sleep_until(shared.now() + PAUSE).await;
+                shared.sleep(PAUSE).await;
             }
         }
     }

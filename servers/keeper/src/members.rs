@@ -239,7 +239,7 @@ impl Survey {
 pub(crate) async fn follow_list(shared: &Shared, server: &Server) -> ! {
     let task = Task::start("keeper_members", shared.config.id.0);
     loop {
-        shared.clock.sleep_until(shared.now() + INTERVAL).await;
+        shared.sleep(INTERVAL).await;
         let Some(survey) = Survey::take(shared, server).await else {
             continue;
         };
@@ -298,9 +298,8 @@ pub(crate) async fn publish_list(shared: &Shared, server: &Server) {
 /// file counts once, so that a forgotten one cannot discard writes later.
 pub(crate) async fn recover_on_request(shared: &Shared, server: &Server) -> ! {
     let request = shared.config.data_dir.join("recover");
-    let pause = || shared.clock.sleep_until(shared.now() + INTERVAL);
     loop {
-        pause().await;
+        shared.sleep(INTERVAL).await;
         if std::fs::remove_file(&request).is_err() {
             continue;
         }
@@ -315,7 +314,7 @@ pub(crate) async fn recover_on_request(shared: &Shared, server: &Server) -> ! {
                 tracing::error!("does not recover the ensemble: {why}");
                 break;
             }
-            pause().await;
+            shared.sleep(INTERVAL).await;
         }
     }
 }

@@ -25,7 +25,7 @@ const TICK: Duration = Duration::from_millis(100);
 /// repeats its batches once it has a leader.
 pub(crate) async fn run_without_node(shared: &Shared) -> ! {
     loop {
-        shared.clock.sleep_until(shared.now() + TICK).await;
+        shared.sleep(TICK).await;
         shared.input(Server::tick);
         shared.take_outputs();
     }

@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use synod::core::Instant;
 use synod::{NodeId, Server};
-use synod_time::Clock as _;
 use synod_zookeeper::wire::ErrorCode;
 use synod_zookeeper::{MemberList, Reconfig};
 
@@ -34,7 +33,7 @@ pub(crate) async fn answer_requests(shared: &Shared, server: &Server) -> ! {
     let mut version = 0;
     let mut listed_at = Instant::START;
     loop {
-        shared.clock.sleep_until(shared.now() + INTERVAL).await;
+        shared.sleep(INTERVAL).await;
         let requests = shared.inspect(|machine| machine.reconfig_requests());
         let Some(survey) = Survey::take(shared, server).await else {
             continue;

@@ -6,7 +6,6 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, SystemTime};
 
 use synod_monitor::Task;
-use synod_time::Clock as _;
 use tokio::task::spawn_blocking;
 
 use crate::config::{CtlProtection, Security};
@@ -37,7 +36,7 @@ pub(crate) async fn run(shared: &Shared) -> ! {
         .as_ref()
         .is_none_or(|files: &Contents| !files.is_empty())
     {
-        shared.clock.sleep_until(shared.now() + INTERVAL).await;
+        shared.sleep(INTERVAL).await;
         let security = shared.config.security.clone();
         let earlier = loaded.take();
         let renewed = spawn_blocking(move || renew(&security, earlier)).await;

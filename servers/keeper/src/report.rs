@@ -11,7 +11,7 @@ use synod::node::stream::{HandshakeError, Refusal as LinkRefusal, TransportEvent
 use synod::wording::Cause;
 use synod::{Event, LogLine, ReadLevel, RosterEntry, Server};
 use synod_monitor::Throttle;
-use synod_time::{Clock as _, timeout};
+use synod_time::timeout;
 use tracing::{Span, debug, error, error_span, info, warn};
 
 use crate::config::{self, Config};
@@ -143,8 +143,7 @@ pub(crate) fn new_list(config: &Config, list: &List) {
 /// Logs the quotas that are exceeded, which is all that a soft limit does.
 pub(crate) async fn announce_quotas(shared: &Shared) -> ! {
     loop {
-        let due = shared.now() + QUOTA_INTERVAL;
-        shared.clock.sleep_until(due).await;
+        shared.sleep(QUOTA_INTERVAL).await;
         // The clone takes constant time, so the search holds no mutex.
         let tree = shared.inspect(|machine| machine.state().tree().clone());
         for quota in tree.exceeded_quotas() {
@@ -157,7 +156,7 @@ pub(crate) async fn announce_quotas(shared: &Shared) -> ! {
 pub(crate) async fn announce_service(shared: &Shared, server: &Server) -> ! {
     let mut announced = None;
     loop {
-        shared.clock.sleep_until(shared.now() + INTERVAL).await;
+        shared.sleep(INTERVAL).await;
         let is_gone = check_directory(shared, server).await;
         let names = |is_wanted: &dyn Fn(&RosterEntry) -> bool| {
             let nodes = server.roster().into_iter().filter(is_wanted);

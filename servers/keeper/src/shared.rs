@@ -96,6 +96,10 @@ impl Shared {
         self.clock.now()
     }
 
+    pub(crate) async fn sleep(&self, duration: Duration) {
+        self.clock.sleep_until(self.now() + duration).await;
+    }
+
     pub(crate) fn uptime(&self) -> Duration {
         self.now().since(Instant::START)
     }

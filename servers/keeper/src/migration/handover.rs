@@ -6,7 +6,7 @@ use bytes::Bytes;
 use synod::core::session::SessionCommand;
 use synod::core::{Decode as _, Encode as _};
 use synod::{NodeId, ReadLevel, Server};
-use synod_time::{Clock as _, timeout};
+use synod_time::timeout;
 use tracing::info;
 
 use super::stored::Stored;
@@ -39,11 +39,10 @@ pub(crate) async fn arrive(shared: &Shared, server: &Server) -> Result<(), Error
     let mut encoded = Bytes::new();
     let mut report_at = shared.now() + PATIENCE;
     let mut delay = Delay::default();
-    let pause = || shared.clock.sleep_until(shared.now() + PAUSE);
     loop {
         let Some(mut progress) = read_progress(server).await else {
             // The caller reports the end of the node.
-            pause().await;
+            shared.sleep(PAUSE).await;
             continue;
         };
         if progress.is_complete {
@@ -82,7 +81,7 @@ pub(crate) async fn arrive(shared: &Shared, server: &Server) -> Result<(), Error
             false
         };
         if !has_advanced {
-            pause().await;
+            shared.sleep(PAUSE).await;
         }
     }
 }
