@@ -46,10 +46,11 @@ pub(crate) async fn init(target: &Target, within: Duration) -> Result<(), String
 /// Makes `to` the leader.
 pub(crate) async fn transfer(target: &Target, to: &str, within: Duration) -> Result<(), String> {
     let change = Change::begin(target, within).await;
-    change
-        .transfer(to)
-        .await
-        .map_err(|error| change.explain(error))
+    let explain = |error| change.explain(error);
+    let id = change.admin.find(to).await.map_err(explain)?;
+    change.admin.transfer(id).await.map_err(explain)?;
+    change.print(id, "leads now");
+    Ok(())
 }
 
 fn check(action: &Members) -> Result<(), String> {
@@ -111,10 +112,8 @@ impl Change {
                 // A mistyped id must not look like a success.
                 let status = admin.leader().await?;
                 if !status.learners.contains(&node) {
-                    let (node, why) = (
-                        status.node,
-                        format!("{} is not a learner", self.names.labels.short(node)),
-                    );
+                    let why = format!("{} is not a learner", self.names.labels.short(node));
+                    let node = status.node;
                     return Err(AdminError::Refused { node, why });
                 }
                 admin.remove_learner(node.0).await?;
@@ -153,13 +152,6 @@ impl Change {
             }
             Members::Unknown(_) => unreachable!("`check` refuses it"),
         }
-        Ok(())
-    }
-
-    async fn transfer(&self, to: &str) -> Result<(), AdminError> {
-        let id = self.admin.find(to).await?;
-        self.admin.transfer(id).await?;
-        self.print(id, "leads now");
         Ok(())
     }
 

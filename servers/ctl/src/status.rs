@@ -63,45 +63,37 @@ fn print_text(poll: &Poll, args: StatusArgs) {
         }
     }
     if args.verbose {
-        for line in poll
-            .reports
-            .values()
-            .flatten()
-            .flat_map(|it| section(it, &poll.names))
-        {
-            print_line(line.trim_end());
+        for report in poll.reports.values().flatten() {
+            print_section(report, &poll.names);
         }
     }
 }
 
 fn table(Poll { reports, names, .. }: &Poll) -> Vec<String> {
     let mut rows = vec![COLUMNS.map(String::from).to_vec()];
-    rows.extend(
-        names
-            .sorted(reports.keys().copied())
-            .into_iter()
-            .map(|node| match &reports[&node] {
-                Ok(Report { view, details }) => vec![
-                    names.label(node),
-                    view.role.clone(),
-                    view.era.to_string(),
-                    or_dash(view.leader.map(|leader| names.label(leader))),
-                    view.committed.0.to_string(),
-                    view.applied.0.to_string(),
-                    view.snapshot.0.to_string(),
-                    view.durable.0.to_string(),
-                    health::lag(reports, view).to_string(),
-                    or_dash(
-                        details
-                            .as_ref()
-                            .and_then(|details| details.sync.quantile(0.99))
-                            .map(latency),
-                    ),
-                    or_dash(details.as_ref().map(|details| age(details.uptime_ms))),
-                ],
-                Err(why) => vec![names.label(node), why.clone()],
-            }),
-    );
+    for node in names.sorted(reports.keys().copied()) {
+        rows.push(match &reports[&node] {
+            Ok(Report { view, details }) => vec![
+                names.label(node),
+                view.role.clone(),
+                view.era.to_string(),
+                or_dash(view.leader.map(|leader| names.label(leader))),
+                view.committed.0.to_string(),
+                view.applied.0.to_string(),
+                view.snapshot.0.to_string(),
+                view.durable.0.to_string(),
+                health::lag(reports, view).to_string(),
+                or_dash(
+                    details
+                        .as_ref()
+                        .and_then(|details| details.sync.quantile(0.99))
+                        .map(latency),
+                ),
+                or_dash(details.as_ref().map(|details| age(details.uptime_ms))),
+            ],
+            Err(why) => vec![names.label(node), why.clone()],
+        });
+    }
     let pad = |(column, cell): (usize, &String)| {
         // The last cell of a row may be of any length.
         let cells = rows
@@ -115,7 +107,7 @@ fn table(Poll { reports, names, .. }: &Poll) -> Vec<String> {
         .collect()
 }
 
-fn section(Report { view, details }: &Report, names: &Names) -> Vec<String> {
+fn print_section(Report { view, details }: &Report, names: &Names) {
     let mut facts = vec![
         ("voters", names.list(&view.voters)),
         ("learners", names.list(&view.learners)),
@@ -124,13 +116,11 @@ fn section(Report { view, details }: &Report, names: &Names) -> Vec<String> {
         Some(details) => facts.extend(describe(details, names)),
         None => facts.push(("version", "an earlier one, which reports no details".into())),
     }
-    let facts = facts
-        .into_iter()
-        .map(|(name, value)| format!("  {name:10}{value}"));
-    [String::new(), format!("node {}", names.label(view.node))]
-        .into_iter()
-        .chain(facts)
-        .collect()
+    print_line("");
+    print_line(&format!("node {}", names.label(view.node)));
+    for (name, value) in facts {
+        print_line(format!("  {name:10}{value}").trim_end());
+    }
 }
 
 fn describe(details: &NodeDetails, names: &Names) -> Vec<(&'static str, String)> {
