@@ -260,6 +260,10 @@ impl Endpoint {
         self.operations.peers.wording.labels().word(node)
     }
 
+    pub(crate) fn leads(&self) -> bool {
+        self.node.leader() == Some(self.node.node())
+    }
+
     /// Returns the probable reason why this node does not answer.
     pub(crate) fn hint(&self) -> String {
         let write_ms = self.node.metrics().disk_write_ms;

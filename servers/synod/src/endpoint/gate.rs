@@ -10,7 +10,7 @@ use bytes::Bytes;
 use futures::channel::{mpsc, oneshot};
 use futures::stream::BoxStream;
 use synod_core::client::{ClientAnswer, ClientRequest, RequestId};
-use synod_core::{Clock as _, Encode as _, Instant, LogIndex};
+use synod_core::{Clock as _, Encode as _, Instant, LogIndex, NodeId};
 use synod_node::Handle;
 use synod_time::timeout;
 
@@ -163,9 +163,13 @@ impl Gate {
         self.rules.changes.as_ref()?(query)
     }
 
+    pub(crate) fn other_builds(&self) -> BTreeMap<NodeId, Option<String>> {
+        lock(&self.lifecycle).contacts.other_builds().collect()
+    }
+
     /// During a rollout, an unreadable command gets the same kind of error from all servers.
     fn with_advice(&self, why: String, command: &[u8]) -> String {
-        let builds = BTreeMap::from_iter(lock(&self.lifecycle).contacts.other_builds());
+        let builds = self.other_builds();
         if builds.values().any(Option::is_some) && self.rules.reading(command) == failure(&why) {
             return format!("{why}; if this server has the earlier release, {UPGRADE_MEMBER}");
         }

@@ -104,7 +104,7 @@ async fn inquire(
 async fn ask(members: Members<'_>, silent: &Silent, batch: Vec<Question>) {
     let gate = &members.endpoint.gate;
     let mut answers = Vec::new();
-    let mut unheard = BTreeMap::from_iter(lock(&gate.lifecycle).contacts.other_builds());
+    let mut unheard = gate.other_builds();
     for link @ (node, _) in members.links.linked() {
         let Some(build) = unheard.get(&node).cloned() else {
             continue;
@@ -137,14 +137,9 @@ async fn ask(members: Members<'_>, silent: &Silent, batch: Vec<Question>) {
         return;
     }
 
-    for (
-        position,
-        Question {
-            reading, objection, ..
-        },
-    ) in batch.into_iter().enumerate()
-    {
-        _ = objection.send(answers.iter().find_map(|(member, readings)| {
+    for (position, question) in batch.into_iter().enumerate() {
+        let reading = question.reading;
+        let objection = answers.iter().find_map(|(member, readings)| {
             let (theirs, of_ours) = readings.get(position).filter(|it| it.0 != reading)?;
             let why = disagreement([&reading, &gate.rules.reading(theirs)], [theirs, of_ours])?;
             Some(format!(
@@ -152,6 +147,7 @@ async fn ask(members: Members<'_>, silent: &Silent, batch: Vec<Question>) {
                  `since`, and no bytes while it is unused; if a member has the earlier release, \
                  {UPGRADE_MEMBER}"
             ))
-        }));
+        });
+        _ = question.objection.send(objection);
     }
 }

@@ -1,6 +1,5 @@
 //! The background work of a running server for its application.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::future::try_join_all;
@@ -137,7 +136,7 @@ pub(crate) async fn cover(endpoint: &Endpoint, index: LogIndex) -> Result<(), Sn
 
 /// Returns whether all nodes that differ from this one are known to run other builds.
 fn follows_builds(endpoint: &Endpoint, found: &Verification) -> bool {
-    let builds = BTreeMap::from_iter(lock(&endpoint.gate.lifecycle).contacts.other_builds());
+    let builds = endpoint.gate.other_builds();
     found.digests.iter().all(|(node, digest)| {
         let agrees = found.digests.contains(&(endpoint.node.node(), *digest));
         agrees || builds.get(node).is_some_and(Option::is_some)
@@ -250,7 +249,7 @@ async fn raise_version(endpoint: &Endpoint) {
     while (is_behind() || gate.engine.missing_origin().is_some())
         && endpoint.outcome.get().is_none()
     {
-        if node.leader() == Some(node.node()) {
+        if endpoint.leads() {
             task.attempted(endpoint.runtime.now(), &gate.raise().await);
         } else {
             task.idle();
@@ -284,7 +283,7 @@ async fn fire_timers(endpoint: &Endpoint) {
             continue;
         }
         // An isolated node may ignore its entries, so its timers would stay due.
-        if endpoint.node.leader() != Some(endpoint.node.node()) || gate.engine.is_isolated() {
+        if !endpoint.leads() || gate.engine.is_isolated() {
             task.idle();
             runtime.sleep(PAUSE).await;
             continue;
@@ -318,9 +317,8 @@ async fn tick_leases(endpoint: &Endpoint) {
         base.take_if(|(known, _)| *known != served);
         let (_, since) = *base.get_or_insert((served, now));
         let next = served + now.since(since).min(LONGEST_TICK).as_millis() as u64;
-        let leads = endpoint.node.leader() == Some(endpoint.node.node());
         // After a failure, the next tick makes up for this one.
-        if leads && next > served && gate.propose(&Control::Tick(next)).await.is_ok() {
+        if endpoint.leads() && next > served && gate.propose(&Control::Tick(next)).await.is_ok() {
             base = Some((next, now));
         }
         runtime.sleep_until(now + TICK).await;
@@ -335,7 +333,7 @@ async fn leave_bad_disk(endpoint: &Endpoint) {
         let metrics = node.metrics();
         let is_bad = metrics.disk_full == 1 || metrics.disk_damaged == 1;
         bad_seconds = if is_bad { bad_seconds + 1 } else { 0 };
-        if bad_seconds % 60 == 5 && node.leader() == Some(node.node()) {
+        if bad_seconds % 60 == 5 && endpoint.leads() {
             // Without a successor, the node keeps refusing commands and has reported why.
             node.step_down(endpoint.operations.attempt()).await.ok();
         }

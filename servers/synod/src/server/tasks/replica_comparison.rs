@@ -86,7 +86,7 @@ async fn use_frozen_states(members: Members<'_>) -> Option<()> {
 /// Asks for a comparison when the commands pause, in a rollout, and at doubling intervals after
 /// the start, because a replay is checked only up to the last one.
 async fn record_early(endpoint: &Endpoint) {
-    let (node, engine) = (&endpoint.node, &endpoint.gate.engine);
+    let engine = &endpoint.gate.engine;
     for round in (1..u64::MAX).take_while(|_| engine.lock().comparisons.keeps_history) {
         let before = engine.changed();
         let rest = engine.lock().comparisons.cost * REST;
@@ -99,7 +99,7 @@ async fn record_early(endpoint: &Endpoint) {
         let is_due = (is_for_all || round.is_power_of_two()) && !engine.spares_digests();
         // Replicas that differ would raise an alarm at each pause.
         let differs = engine.lock().comparisons.latest.has_difference();
-        if is_due && !differs && engine.has_changed() && node.leader() == Some(node.node()) {
+        if is_due && !differs && engine.has_changed() && endpoint.leads() {
             if is_for_all || !engine.lock().freezes.has_long_digests() {
                 engine.record(&endpoint.runtime).await;
             } else {
@@ -126,7 +126,7 @@ async fn read_all(endpoint: &Endpoint, is_regular: bool) -> Option<()> {
             wanted?;
         } else {
             due = endpoint.runtime.now() + UNREAD;
-            if !is_regular || endpoint.node.leader() != Some(endpoint.node.node()) {
+            if !is_regular || !endpoint.leads() {
                 continue;
             }
         }
@@ -165,9 +165,8 @@ async fn schedule(members: Members<'_>, every: Option<Duration>) -> Option<()> {
             // A peer with a new link may have restarted, and so rebuilt its state.
             let has_new_peer = links != compared_links && !engine.spares_digests();
             let has_news = has_changed || has_spared || has_new_peer;
-            let leads = endpoint.node.leader() == Some(endpoint.node.node());
             let is_useless = links.is_empty() && !engine.lock().comparisons.keeps_history;
-            if !(leads && has_news && engine.has_begun()) || is_useless {
+            if !(endpoint.leads() && has_news && engine.has_begun()) || is_useless {
                 task.idle();
                 continue;
             }

@@ -1,6 +1,5 @@
 //! The work of a node that is isolated because its state differs, and of the donor that repairs it.
 
-use std::collections::BTreeMap;
 use std::io::Read as _;
 use std::pin::pin;
 use std::sync::mpsc::sync_channel;
@@ -45,18 +44,12 @@ const PAUSES: Backoff = Backoff::new(Duration::from_millis(500), Duration::from_
 /// fault.
 pub(crate) async fn hand_over(endpoint: &Endpoint) {
     let node = &endpoint.node;
-    while endpoint.gate.engine.isolation().await.is_some() {
+    let engine = &endpoint.gate.engine;
+    while engine.isolation().await.is_some() {
         // Empty founders have no snapshot, and would pass the leadership back and forth.
-        if node.leader() == Some(node.node()) && !endpoint.gate.engine.lacks_import() {
+        if endpoint.leads() && !engine.lacks_import() {
             // The usual successor may be isolated, too.
-            let mut others = endpoint
-                .gate
-                .engine
-                .lock()
-                .comparisons
-                .latest
-                .majority
-                .clone();
+            let mut others = engine.lock().comparisons.latest.majority.clone();
             others.retain(|other| *other != node.node());
             let choice = (fresh_seed() as usize).checked_rem(others.len());
             let transfer = OptionFuture::from(choice.map(|choice| node.transfer(others[choice])));
@@ -122,11 +115,7 @@ async fn repair(members: Members<'_>, observer: &Observer) -> Result<()> {
     }
 
     // Between builds, the majority shows only how far a rollout has come, not which state is right.
-    let others = BTreeMap::from_iter(
-        lock(&members.endpoint.gate.lifecycle)
-            .contacts
-            .other_builds(),
-    );
+    let others = members.endpoint.gate.other_builds();
     donors.retain(|donor| engine.lacks_data() || !others.contains_key(donor));
     let choice = (fresh_seed() as usize).checked_rem(donors.len());
     let donor = donors[choice.ok_or(OTHER_BUILD)?];

@@ -85,7 +85,7 @@ async fn count_time_since_restore(endpoint: &Endpoint) -> Option<()> {
         let pause = Stopwatch::pause(counted).unwrap_or(Duration::MAX);
         match timeout(runtime, pause, gate.engine.wait(is_other)).await {
             Ok(changed) => changed?,
-            Err(_) if endpoint.node.leader() == Some(endpoint.node.node()) => {
+            Err(_) if endpoint.leads() => {
                 let is_loaded = endpoint::loaded_status(gate).await.is_some();
                 if is_loaded && gate.engine.lock().counted == Some((key, counted)) {
                     // After a failure, the next entry makes up for this one.
