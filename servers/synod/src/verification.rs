@@ -94,9 +94,7 @@ impl Verification {
         }
         sides
     }
-}
 
-impl Verification {
     /// Returns the text with the names of the nodes.
     #[doc(hidden)]
     #[must_use]

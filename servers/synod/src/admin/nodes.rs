@@ -214,12 +214,10 @@ impl Nodes {
     pub(super) fn blame(&self, node: NodeId, error: AdminError) -> AdminError {
         let address = self.address(node);
         let directory = self.dialler.directory();
-        match (
-            error,
-            directory
-                .failures()
-                .find(|it| Some(it.0) == address.as_ref()),
-        ) {
+        let failure = directory
+            .failures()
+            .find(|it| Some(it.0) == address.as_ref());
+        match (error, failure) {
             (AdminError::AllFailed(_), Some((address, error))) => unreachable(address, error),
             (error, _) => error,
         }

@@ -302,16 +302,12 @@ impl Directory {
         let mut processes = BTreeMap::new();
         let duplicates = self.answers().filter_map(|(.., answer)| {
             let mut entries = answer.roster.iter().flatten();
-            let RosterEntry {
-                node,
-                address,
-                name,
-                ..
-            } = entries.find(|it| it.node == answer.node)?;
+            let own = entries.find(|it| it.node == answer.node)?;
+            let address = &own.address;
             let other = processes
-                .insert(node, address)
+                .insert(own.node, address)
                 .filter(|it| *it != address)?;
-            let node = Labels::of(name.clone().map(|name| (*node, name))).word(*node);
+            let node = Labels::of(names([own])).word(own.node);
             Some(format!(
                 "node {node} runs twice: at {other} and at {address}"
             ))

@@ -78,15 +78,10 @@ impl Greeter {
         let response = self
             .runtime
             .timeout_io(FOUNDING + HANDSHAKE, framed.exchange(&request));
-        let explain = |error| {
-            format!(
-                "{}; releases up to 0.1.4 have no `init`",
-                unexpected(Err(error))
-            )
-        };
-        response
-            .await
-            .map_err(|error| io::Error::other(explain(error)))
+        response.await.map_err(|error| {
+            let why = unexpected(Err(error));
+            io::Error::other(format!("{why}; releases up to 0.1.4 have no `init`"))
+        })
     }
 
     /// Asks for the roster, or else for the parts that an earlier release knows. Such a server closes

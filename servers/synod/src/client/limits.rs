@@ -1,7 +1,7 @@
 //! The client's side of a replicated table.
 
 use std::fmt;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use synod_core::{Clock, Instant, ReadLevel};
@@ -10,6 +10,7 @@ use synod_limit::distributed::{Request, Store, StoreError, Verdict};
 use super::Client;
 use crate::builtin::limits::{LimitState, TableTime};
 use crate::error::RequestError;
+use crate::runtime::lock;
 
 /// How long a command is retried. Its caller has usually given up by then, and it should not be counted much later.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -44,13 +45,13 @@ impl LogLimits {
 
     /// Advances the time of the table, and applies the request if there is one.
     async fn submit(&self, request: Option<Request>) -> Result<Option<Verdict>, StoreError> {
-        let sent = estimate(*self.anchor(), self.clock.now());
+        let sent = estimate(*lock(&self.anchor), self.clock.now());
         let (time, verdict) = self
             .client
             .submit((sent, request))
             .await
             .map_err(classify)?;
-        let (mut anchor, now) = (self.anchor(), self.clock.now());
+        let (mut anchor, now) = (lock(&self.anchor), self.clock.now());
         // A response is older than it looks. Replacing the anchor each time would lose a round trip with each command.
         if estimate(*anchor, now)
             .is_none_or(|known| known.epoch != time.epoch || known.now < time.now)
@@ -58,10 +59,6 @@ impl LogLimits {
             *anchor = Some((time, now));
         }
         verdict.transpose()
-    }
-
-    fn anchor(&self) -> MutexGuard<'_, Option<(TableTime, Instant)>> {
-        self.anchor.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -57,14 +57,8 @@ impl FeedPage {
             if bytes > PAGE_BYTES && !items.is_empty() {
                 break;
             }
-            items.push((
-                index,
-                if bytes + 5 > MAX_PAYLOAD {
-                    Bytes::new()
-                } else {
-                    item
-                },
-            ));
+            let is_too_long = bytes + 5 > MAX_PAYLOAD;
+            items.push((index, if is_too_long { Bytes::new() } else { item }));
             from = index.next();
         }
         Self::Items(items)

@@ -70,11 +70,8 @@ pub(crate) fn thaw(mut snapshot: Chunks) -> Result<(Records, SessionTable, Chunk
         snapshot = Chunks::new(Chunks::from(first).chain(snapshot));
     }
     records.changed = records.all.keys().cloned().collect();
-    Ok((
-        records,
-        SessionTable::from_snapshot(&mut snapshot)?,
-        snapshot,
-    ))
+    let sessions = SessionTable::from_snapshot(&mut snapshot)?;
+    Ok((records, sessions, snapshot))
 }
 
 /// Returns the changes for a database since the last call.

@@ -158,15 +158,13 @@ impl Waiter {
         is_first: bool,
     ) -> (Self, oneshot::Receiver<ReadResponse>) {
         let (answer, receiver) = oneshot::channel();
-        (
-            Self {
-                unless,
-                seen,
-                is_first,
-                answer,
-            },
-            receiver,
-        )
+        let waiter = Self {
+            unless,
+            seen,
+            is_first,
+            answer,
+        };
+        (waiter, receiver)
     }
 }
 
@@ -420,11 +418,8 @@ impl Watches {
             self.interests.add(id, &watch.keys);
         }
         if watch.keys.is_empty() || watch.waiters.values().any(|it| it.unless != digest) {
-            watch.queue(
-                id,
-                watch.waiters.values().any(|it| it.is_first),
-                &self.lanes,
-            );
+            let is_urgent = watch.waiters.values().any(|it| it.is_first);
+            watch.queue(id, is_urgent, &self.lanes);
         }
         run.took
     }

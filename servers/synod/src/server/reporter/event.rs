@@ -50,48 +50,43 @@ pub(crate) async fn report(mut events: Events, observer: Observer) {
     // The roles since the last leader. A node without a quorum repeats them at each time-out.
     let mut roles: Vec<RoleChange> = Vec::new();
     while let Some(next) = events.next().await {
-        let event = match next {
-            EventOrGap::Event(NodeEvent::Role(change)) => {
-                roles.retain(|it| it.era == change.era && it.leader.or(change.leader).is_none());
-                (!roles.contains(&change)).then(|| {
-                    roles.push(change.clone());
-                    Event::Role(change)
-                })
-            }
-            EventOrGap::Event(NodeEvent::SnapshotFailed(error)) => {
-                Some(Event::Warning(format!("a snapshot has failed: {error}")))
-            }
-            EventOrGap::Event(
-                NodeEvent::DiskFull(why)
-                | NodeEvent::DiskSlow(why)
-                | NodeEvent::DiskDamaged(why)
-                | NodeEvent::BrokenDuty(why),
-            ) => Some(Event::Warning(why)),
-            EventOrGap::Event(NodeEvent::DiskRecovered(text)) => Some(Event::Notice(text)),
-            EventOrGap::Event(NodeEvent::DiskMended) => {
-                Some(Event::Notice("has no damaged file any more".into()))
-            }
-            EventOrGap::Event(NodeEvent::DiskHasRoom) => {
-                Some(Event::Notice("has room on its disk again".into()))
-            }
-            EventOrGap::Event(NodeEvent::BackupBegun(index)) => Some(Event::Notice(format!(
-                "gives out a backup up to entry {}",
-                index.0
-            ))),
-            // A marker has no state.
-            EventOrGap::Event(NodeEvent::Restored(meta)) if meta.size > 0 => {
-                Some(Event::Notice(format!(
-                    "has restored its state from a snapshot up to entry {}",
-                    meta.index().0
-                )))
-            }
-            EventOrGap::Event(NodeEvent::SnapshotTransfer(transfer)) => {
-                Some(Event::SnapshotTransfer(transfer))
-            }
-            EventOrGap::Event(event) => identity_event(&event).map(Event::Identity),
-            EventOrGap::Missed(_) => None,
+        let EventOrGap::Event(next) = next else {
+            continue;
         };
-        event.iter().for_each(&*observer);
+        let event = match next {
+            NodeEvent::Role(change) => {
+                roles.retain(|it| it.era == change.era && it.leader.or(change.leader).is_none());
+                if roles.contains(&change) {
+                    continue;
+                }
+                roles.push(change.clone());
+                Event::Role(change)
+            }
+            NodeEvent::SnapshotFailed(why) => {
+                Event::Warning(format!("a snapshot has failed: {why}"))
+            }
+            NodeEvent::DiskFull(why)
+            | NodeEvent::DiskSlow(why)
+            | NodeEvent::DiskDamaged(why)
+            | NodeEvent::BrokenDuty(why) => Event::Warning(why),
+            NodeEvent::DiskRecovered(text) => Event::Notice(text),
+            NodeEvent::DiskMended => Event::Notice("has no damaged file any more".into()),
+            NodeEvent::DiskHasRoom => Event::Notice("has room on its disk again".into()),
+            NodeEvent::BackupBegun(index) => {
+                Event::Notice(format!("gives out a backup up to entry {}", index.0))
+            }
+            // A marker has no state.
+            NodeEvent::Restored(meta) if meta.size > 0 => Event::Notice(format!(
+                "has restored its state from a snapshot up to entry {}",
+                meta.index().0
+            )),
+            NodeEvent::SnapshotTransfer(transfer) => Event::SnapshotTransfer(transfer),
+            other => match identity_event(&other) {
+                Some(event) => Event::Identity(event),
+                None => continue,
+            },
+        };
+        observer(&event);
     }
 }
 

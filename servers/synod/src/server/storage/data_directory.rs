@@ -108,24 +108,19 @@ pub(crate) fn clear_if_unused(directory: &Path, config: WalConfig) -> io::Result
 
 /// Refuses the directory of another cluster.
 fn check(path: &DataDirectory, cluster: &Cluster, wording: &Wording) -> Result<(), StartError> {
-    match path.read_to_string(NAME) {
+    let why = match path.read_to_string(NAME) {
         Ok(text) => {
             let stored = text.trim_start_matches('\u{feff}').trim();
-            if Some(stored) != cluster.name.as_deref() {
-                let owner = format!("the cluster {stored:?}, not {cluster}");
-                let why = wording.text(&Cause::ForeignDirectory(owner));
-                return Err(StartError::directory(path, why));
+            if Some(stored) == cluster.name.as_deref() {
+                return Ok(());
             }
+            let owner = format!("the cluster {stored:?}, not {cluster}");
+            wording.text(&Cause::ForeignDirectory(owner))
         }
-        Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-        Err(error) => {
-            return Err(StartError::directory(
-                path,
-                format!("cannot read its file `{NAME}`: {error}"),
-            ));
-        }
-    }
-    Ok(())
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        Err(error) => format!("cannot read its file `{NAME}`: {error}"),
+    };
+    Err(StartError::directory(path, why))
 }
 
 /// The files that name the kind of storage and the cluster, each with its content.

@@ -72,16 +72,12 @@ pub fn order_recovery(directory: &Path, node: &StoredNode) -> Result<(), String>
     if Step::Rebuild.order(directory).is_some() {
         return Ok(());
     }
-    let data = DataDirectory {
-        path: directory.into(),
-        memory: None,
-    };
     let order = Order {
         survivor: node.node,
         emptied: Vec::new(),
         through: None,
     };
-    let store = || (order.store(directory)).map_err(|why| StartError::directory(&data, why));
+    let store = || (order.store(directory)).map_err(|why| StartError::directory(directory, why));
     for_owner_of(directory, store).map_err(|why| why.to_string())
 }
 
