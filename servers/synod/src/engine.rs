@@ -390,7 +390,7 @@ impl Engine {
         let response = self.written.add(self.shared.is_watched(), apply)?;
         self.end_step(&step);
         if self.options.feed_bytes > 0 {
-            let item = (command.clone(), response.clone()).to_bytes();
+            let item = records::feed_item(command, &response);
             let limit = self.options.feed_bytes;
             self.shared.lock().records.feed(index, item, limit);
         }

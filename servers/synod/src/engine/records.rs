@@ -24,7 +24,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use synod_core::{Decode, Encode as _, LogIndex, NodeId};
 
 use super::origin::Origin;
@@ -207,4 +207,30 @@ impl Records {
 
 pub(super) fn key(kind: u8, number: u64, rest: &[u8]) -> Vec<u8> {
     [&[kind][..], &number.to_be_bytes(), rest].concat()
+}
+
+/// Encodes an item of the feed. A buffer that grows would take twice the memory that the feed counts.
+pub(super) fn feed_item(command: &Bytes, response: &Bytes) -> Bytes {
+    const TWO_LENGTHS: usize = 20;
+    let mut item = BytesMut::with_capacity(command.len() + response.len() + TWO_LENGTHS);
+    command.encode(&mut item);
+    response.encode(&mut item);
+    item.freeze()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_item_of_the_feed_takes_no_more_memory_than_it_counts() {
+        let parts = (Bytes::from(vec![7; 32 << 10]), Bytes::from("done"));
+        let unused = |item: Bytes| item.len().abs_diff(BytesMut::from(item).capacity()) as u64;
+        assert_eq!(feed_item(&parts.0, &parts.1), parts.to_bytes());
+        assert!(unused(feed_item(&parts.0, &parts.1)) < OVERHEAD);
+        assert!(
+            unused(parts.to_bytes()) > OVERHEAD,
+            "the plain encoding would do"
+        );
+    }
 }
