@@ -71,9 +71,9 @@ impl StartError {
             Self::NoData(_) => FailureKind::LostData,
             Self::Listen { error, .. } => error.into(),
             Self::Restore(BackupError::Storage(error)) => FailureKind::of_storage(error),
-            Self::Directory { why, .. } | Self::Unreachable(why) => FailureKind::of_text(why),
-            // A client of locks reports the refusal of a server under this name.
-            Self::Setting { name, why } if *name == "servers" => FailureKind::of_text(why),
+            Self::Setting { why, .. } | Self::Directory { why, .. } | Self::Unreachable(why) => {
+                FailureKind::of_text(why)
+            }
             _ => FailureKind::Other,
         }
     }
@@ -155,6 +155,7 @@ impl RequestError {
     }
 
     /// Returns whether the cause ends once the disks have room, or a rollout is complete.
+    #[cfg(any(feature = "limit", feature = "store"))]
     pub(crate) fn is_temporary(&self) -> bool {
         [FailureKind::DiskFull, FailureKind::NeedsUpgrade].contains(&self.kind())
     }
