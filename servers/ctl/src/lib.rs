@@ -32,8 +32,6 @@ mod system;
 mod text;
 mod top;
 
-pub use directory::OpenStorage;
-#[doc(hidden)]
-pub use directory::protocol_of;
+pub use directory::{OpenStorage, protocol_of};
 pub use dump::Describe;
 pub use program::Program;

@@ -1,6 +1,6 @@
 //! # Where to start
 //!
-//! - The module [`manual`] has the guide and all other pages of the manual.
+//! - The module [`manual`] leads to the guide and all other pages of the manual.
 //! - Implement [`Replicated`] for your state. [`encoding`] says how its types may change.
 //! - [`tables`] is for a state that is larger than memory, and [`durable`] for a database of your own.
 //! - [`test`](mod@test) has clusters for tests.

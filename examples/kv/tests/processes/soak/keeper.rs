@@ -1,6 +1,5 @@
 //! The clients of keeper, which use the crate `zookeeper-client`.
 
-#[allow(dead_code, reason = "the examples use the rest")]
 #[path = "../../../../../servers/keeper/examples/queue/mod.rs"]
 mod queue;
 

@@ -120,6 +120,9 @@ impl Soak {
     }
 }
 
+/// Times with their values.
+type Curve = Vec<(f64, f64)>;
+
 /// All that the page shows. Times are seconds since the start.
 #[derive(Default, Serialize)]
 pub(super) struct Record {
@@ -128,8 +131,8 @@ pub(super) struct Record {
     /// The numbers of other events.
     pub(super) counts: BTreeMap<String, u64>,
     pub(super) faults: Vec<(f64, String)>,
-    /// The times and values of each measure, for each process.
-    pub(super) curves: BTreeMap<&'static str, BTreeMap<u64, Vec<(f64, f64)>>>,
+    /// The curve of each measure, for each process.
+    pub(super) curves: BTreeMap<&'static str, BTreeMap<u64, Curve>>,
     /// The starts of the stretches in which no curve may keep rising. All last until the end.
     pub(super) stretches: Vec<(f64, &'static str)>,
 }
