@@ -228,7 +228,7 @@ impl Chunks {
             front.extend_from_slice(&chunk.split_to(chunk.len().min(len - front.len())));
             self.front = Some(chunk).filter(|rest| !rest.is_empty());
         }
-        Ok(front.into())
+        Ok(front.into_boxed_slice().into())
     }
 }
 

@@ -339,7 +339,8 @@ fn write_message<T: Serialize + ?Sized>(it: &T, mode: Mode) -> Result<Bytes, Enc
 /// Copies a short value out of its buffer. That allocates once, and not at all for `()` and `None`.
 fn finish(out: Vec<u8>) -> Bytes {
     if out.capacity() > SPARE_BYTES {
-        return out.into();
+        // Sessions and watches keep the value, and count only its length.
+        return out.into_boxed_slice().into();
     }
     let bytes = match out[..] {
         [FORMAT, NIL] => Bytes::from_static(&[FORMAT, NIL]),
