@@ -234,27 +234,31 @@ const TRIALS: &[Spec] = &[
     },
 ];
 
-fn settings() -> Settings {
-    let number = |name: &str| std::env::var(name).ok().and_then(|text| text.parse().ok());
+fn settings() -> Result<Settings, String> {
+    let number = |name: &str| {
+        let parse = |text: String| text.trim().parse().map_err(|_| format!("{name} ({text}) must be a whole number"));
+        let text = std::env::var(name).ok().filter(|text| !text.is_empty());
+        text.map(parse).transpose()
+    };
     let base = std::env::var("SYNOD_SEED_BASE").ok();
     let base = base.map(|base| {
         base.bytes()
             .fold(0, |seed, byte| mix(seed, u64::from(byte)))
     });
     let fresh = || RandomState::new().hash_one(std::process::id());
-    Settings {
-        seed: number("SYNOD_SEED").or(base).unwrap_or_else(fresh),
-        protocol: protocol(),
-        seconds: number("SYNOD_SECONDS").map_or(SECONDS, |seconds: u64| seconds.max(SECONDS)),
-    }
+    Ok(Settings {
+        seed: number("SYNOD_SEED")?.or(base).unwrap_or_else(fresh),
+        protocol: protocol()?,
+        seconds: number("SYNOD_SECONDS")?.map_or(SECONDS, |seconds: u64| seconds.max(SECONDS)),
+    })
 }
 
-fn protocol() -> &'static str {
+fn protocol() -> Result<&'static str, String> {
     let Ok(wanted) = std::env::var("SYNOD_PROTOCOL") else {
-        return PROTOCOLS[0];
+        return Ok(PROTOCOLS[0]);
     };
     let known = PROTOCOLS.into_iter().find(|name| *name == wanted);
-    known.unwrap_or_else(|| panic!("SYNOD_PROTOCOL ({wanted}) must be one of {PROTOCOLS:?}"))
+    known.ok_or_else(|| format!("SYNOD_PROTOCOL ({wanted}) must be one of {PROTOCOLS:?}"))
 }
 
 fn one(spec: &Spec, settings: Settings) -> Result<Completion, Failed> {
@@ -276,7 +280,7 @@ fn one(spec: &Spec, settings: Settings) -> Result<Completion, Failed> {
 }
 
 fn main() -> ExitCode {
-    let settings = settings();
+    let settings = match settings() { Ok(settings) => settings, Err(why) => return exit_code(Err(why)) };
     let words: Vec<String> = std::env::args().skip(1).collect();
     if let [first, name] = &words[..]
         && first == machine::INSIDE

@@ -63,7 +63,7 @@ const PLANTED: [(Bug, &str, &[&str]); 7] = [
 pub(crate) fn command(subject: &str, minutes: &str, settings: Settings) -> Result<(), String> {
     let subject = subject.parse()?;
     let count: NonZeroU32 = (minutes.parse())
-        .map_err(|_| format!("the minutes ({minutes}) must be a whole number from 1"))?;
+        .map_err(|_| format!("the minutes ({minutes}) must be a whole number from 1 to {}", u32::MAX))?;
     let Settings { protocol, seed, .. } = settings;
     if subject == Subject::Keeper && !["raft", "zab"].contains(&protocol) {
         return Err(format!(
@@ -130,7 +130,7 @@ async fn play(soak: Soak, dir: &Path) -> Result<(), String> {
         outcome = under_load(&run, &mut rounds, &windows) => outcome,
         () = sleep(soak.length + 5 * ENDURANCE) => Err("the run hangs".into()),
         () = page::refresh(&run) => unreachable!("the page is refreshed forever"),
-        () = trial::interrupted() => Err("interrupted".into()),
+        () = trial::interrupted() => Err("a signal has ended the run before its verdict".into()),
     };
     let stopped = rounds.stop();
     let outcome = outcome.and(stopped).and_then(|()| growth::check(&run));

@@ -13,7 +13,7 @@ use std::time::Duration;
 use stats_alloc::{INSTRUMENTED_SYSTEM, StatsAlloc};
 use tokio::time::sleep;
 
-use super::run::{Bug, CLIENTS, Result, Run, ensure};
+use super::run::{Bug, CLIENTS, Result, Run, Stretch, ensure};
 
 #[global_allocator]
 static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
@@ -158,11 +158,12 @@ pub(super) fn check(run: &Run) -> Result<String> {
     let record = run.record.borrow();
     let mut rising = Vec::new();
     let mut verdicts = Vec::new();
-    for (start, _) in &record.stretches {
+    for Stretch { start, except, .. } in &record.stretches {
         let is_long = |it: &&Measure| run.now() - start >= it.shortest || run.has(Bug::Leak);
         let measures = MEASURES.iter().filter(is_long);
         for measure in measures.clone() {
-            for (process, curve) in &record.curves[measure.name] {
+            let curves = record.curves[measure.name].iter();
+for (process, curve) in curves.filter(|(it, _)| !except.contains(it)) {
                 let stretch = curve.iter().filter(|(time, _)| time >= start);
                 if let Some(floors) =
                     measure.rise(&Vec::from_iter(stretch.map(|(_, value)| *value)))

@@ -6,7 +6,7 @@ use std::fs;
 use std::time::Duration;
 
 use super::growth::{MEASURES, Measure, label};
-use super::run::{Record, Run};
+use super::run::{Record, Run, Stretch};
 
 pub(super) const FILE: &str = "soak.svg";
 
@@ -104,7 +104,7 @@ fn picture(summary: &str, record: &Record, end: f64) -> String {
         y += PITCH;
         parts.extend(chart(measure, record, end, y - 16.0));
     }
-    for (start, name) in &record.stretches {
+    for Stretch { start, name, .. } in &record.stretches {
         let x = start / end * WIDTH;
         parts.push(path(
             "#999",

@@ -13,7 +13,7 @@ use synod_core::machine::Rng;
 use synod_kv::Shared;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::run::{Bug, ENDURANCE, Result, Run, Subject, ensure, list, name};
+use super::run::{Bug, ENDURANCE, Result, Run, Stretch, Subject, ensure, list, name};
 use crate::cluster::Cluster;
 use crate::faults::Faults;
 use crate::plan::{self, Kind, Step};
@@ -102,7 +102,7 @@ impl<'a> Rounds<'a> {
         while soak.bug.is_none() && (round < TASKS.len() || since.elapsed() < soak.length * 5 / 6) {
             if self.spared.is_none() && since.elapsed() > soak.length / 4 {
                 self.spared = Some(SURVIVOR);
-                self.begin_stretch("node 1 keeps running");
+                self.begin_stretch("node 1 keeps running", &[2, 3]);
             }
             self.burst(KINDS).await?;
             let task = TASKS[round % TASKS.len()];
@@ -120,7 +120,7 @@ impl<'a> Rounds<'a> {
             );
             round += 1;
         }
-        self.begin_stretch("no faults");
+        self.begin_stretch("no faults", &[]);
         self.wait(if soak.bug.is_some() {
             soak.length
         } else {
@@ -373,11 +373,8 @@ impl<'a> Rounds<'a> {
             .push((self.run.now(), fault));
     }
 
-    fn begin_stretch(&self, name: &'static str) {
-        self.run
-            .record
-            .borrow_mut()
-            .stretches
-            .push((self.run.now(), name));
+    fn begin_stretch(&self, name: &'static str, except: &'static [u64]) {
+        let start = self.run.now();
+        self.run.record.borrow_mut().stretches.push(Stretch { name, start, except });
     }
 }

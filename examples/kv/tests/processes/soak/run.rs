@@ -133,8 +133,16 @@ pub(super) struct Record {
     pub(super) faults: Vec<(f64, String)>,
     /// The curve of each measure, for each process.
     pub(super) curves: BTreeMap<&'static str, BTreeMap<u64, Curve>>,
-    /// The starts of the stretches in which no curve may keep rising. All last until the end.
-    pub(super) stretches: Vec<(f64, &'static str)>,
+    pub(super) stretches: Vec<Stretch>,
+}
+
+/// A time until the end of the run, in which no curve may keep rising.
+#[derive(Serialize)]
+pub(super) struct Stretch {
+    pub(super) name: &'static str,
+    pub(super) start: f64,
+    /// The nodes that still restart. Their lowest values only show when a sample met a start.
+    pub(super) except: &'static [u64],
 }
 
 pub(super) struct Run {
