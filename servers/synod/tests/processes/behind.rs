@@ -80,6 +80,8 @@ impl Cluster {
     }
 
     async fn add(&self, id: u64) {
+        // A change waits only 10 s for a leader, and 16 nodes on one thread may need longer.
+        synod_testkit::wait::eventually(async || self.admin().leader().await.is_ok()).await;
         let added = self.admin().add_voter(id, self.site.address(id)).await;
         let log = self.log.text();
         assert!(added.is_ok(), "{}: {added:?}\n{log}", self.protocol);
