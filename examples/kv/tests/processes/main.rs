@@ -236,7 +236,11 @@ const TRIALS: &[Spec] = &[
 
 fn settings() -> Result<Settings, String> {
     let number = |name: &str| {
-        let parse = |text: String| text.trim().parse().map_err(|_| format!("{name} ({text}) must be a whole number"));
+        let parse = |text: String| {
+            text.trim()
+                .parse()
+                .map_err(|_| format!("{name} ({text}) must be a whole number"))
+        };
         let text = std::env::var(name).ok().filter(|text| !text.is_empty());
         text.map(parse).transpose()
     };
@@ -280,7 +284,10 @@ fn one(spec: &Spec, settings: Settings) -> Result<Completion, Failed> {
 }
 
 fn main() -> ExitCode {
-    let settings = match settings() { Ok(settings) => settings, Err(why) => return exit_code(Err(why)) };
+    let settings = match settings() {
+        Ok(settings) => settings,
+        Err(why) => return exit_code(Err(why)),
+    };
     let words: Vec<String> = std::env::args().skip(1).collect();
     if let [first, name] = &words[..]
         && first == machine::INSIDE

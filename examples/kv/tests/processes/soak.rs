@@ -62,8 +62,12 @@ const PLANTED: [(Bug, &str, &[&str]); 7] = [
 /// Runs a soak from the command line, and keeps its directory for the page.
 pub(crate) fn command(subject: &str, minutes: &str, settings: Settings) -> Result<(), String> {
     let subject = subject.parse()?;
-    let count: NonZeroU32 = (minutes.parse())
-        .map_err(|_| format!("the minutes ({minutes}) must be a whole number from 1 to {}", u32::MAX))?;
+    let count: NonZeroU32 = (minutes.parse()).map_err(|_| {
+        format!(
+            "the minutes ({minutes}) must be a whole number from 1 to {}",
+            u32::MAX
+        )
+    })?;
     let Settings { protocol, seed, .. } = settings;
     if subject == Subject::Keeper && !["raft", "zab"].contains(&protocol) {
         return Err(format!(

@@ -163,7 +163,7 @@ pub(super) fn check(run: &Run) -> Result<String> {
         let measures = MEASURES.iter().filter(is_long);
         for measure in measures.clone() {
             let curves = record.curves[measure.name].iter();
-for (process, curve) in curves.filter(|(it, _)| !except.contains(it)) {
+            for (process, curve) in curves.filter(|(it, _)| !except.contains(it)) {
                 let stretch = curve.iter().filter(|(time, _)| time >= start);
                 if let Some(floors) =
                     measure.rise(&Vec::from_iter(stretch.map(|(_, value)| *value)))

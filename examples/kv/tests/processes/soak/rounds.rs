@@ -375,6 +375,10 @@ impl<'a> Rounds<'a> {
 
     fn begin_stretch(&self, name: &'static str, except: &'static [u64]) {
         let start = self.run.now();
-        self.run.record.borrow_mut().stretches.push(Stretch { name, start, except });
+        self.run.record.borrow_mut().stretches.push(Stretch {
+            name,
+            start,
+            except,
+        });
     }
 }
