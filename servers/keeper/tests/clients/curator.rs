@@ -37,7 +37,11 @@ pub(crate) fn the_recipes_work() {
     let lines = "extendedTypesEnabled=true\nznode.container.checkIntervalMs=200";
     let ensemble = Ensemble::start(3, lines);
     let addresses = ensemble.addresses.iter().map(ToString::to_string);
-    run("Recipes.java", addresses).expect(&["all recipes work"]);
+    let mut recipes = run("Recipes.java", addresses);
+    // The first wait includes the compilation of the program.
+    recipes.expect(&["no addition under the mutex is lost"]);
+    recipes.expect(&["the shared count spreads"]);
+    recipes.expect(&["all recipes work"]);
 }
 
 pub(crate) fn lock_and_latch_never_have_two_holders_on_zab() {
