@@ -34,6 +34,12 @@ TEST = re.compile(r"^ *#\[(\w+::)?test\b.*\]\n", re.MULTILINE)
 # The lines of a `trials!` list, each with the path of one test.
 TRIALS = re.compile(r"(trials!\[.*;\n)((?: +[\w:]+,\n)+)")
 
+# A test that `main` names outside of such a list: its name as text, and then its function as the last argument.
+TRIAL = re.compile(r'"(?:\w+::)*(\w+)",\s+(?:\w+::)*\1,?\s*\)')
+
+# The last line of a `main` that runs a variable with all tests.
+RUN = re.compile(r"trials::run\((\w+)\)\n}")
+
 # The places at which one file uses a name of another.
 IMPORT = re.compile(r"\buse [^;]+;|\w+(?:::\w+)+|\w+(?:::|!)|\b(?:struct|enum|trait) \w+")
 
@@ -98,6 +104,7 @@ def compare(release: Path, today: Path, package: Path, root: Path, own_code: lis
     if any(it.module is tests[0] and it.item.name == "main" for it in changed):
         return Program(own, changed=own)
     names = {name for it in own for _, lines in TRIALS.findall(it.item.code) for name in re.findall(r"(\w+),", lines)}
+    names.update(name for it in own if it.item.name == "main" for name in TRIAL.findall(it.item.code))
     return Program(own, [it for it in own if it in changed and (it.item.is_test or it.item.name in names or is_opaque(it.item))])
 
 
@@ -115,6 +122,8 @@ def part(module: Module, item: Item) -> Part:
     # These name modules, and use no item.
     is_wiring = sources.MODULE.match(item.code) or item.code.endswith("::*;\n") or item.code.startswith("#![")
     text = "" if is_wiring else item.attributes + TRIALS.sub(r"\1", item.code)
+    if item.name == "main":
+        text = TRIAL.sub("", text)
     return Part(module, item, set(re.findall(r"\w+", text)))
 
 
@@ -167,7 +176,10 @@ def turn_off_unchanged(programs: list[Program]) -> None:
     """Removes each unchanged test, or makes it dead code."""
     parts = [it for program in programs for it in program.parts]
     changed = {(it.module.file, it.item) for program in programs for it in program.changed}
-    names = {item.name for _, item in changed}
+    names: dict[Path, set[str]] = {it.module.file: set() for it in parts}
+    for program in programs:
+        for file in {it.module.file for it in program.parts}:
+            names[file].update(it.item.name for it in program.changed if it.item.name)
     # A test may call another one, or start it in a process.
     mentioned = {word for it in parts for word in it.words if word != it.item.name}
 
@@ -180,17 +192,17 @@ def turn_off_unchanged(programs: list[Program]) -> None:
                 return text if item.name in mentioned else "\n" * text.count("\n")
             if item.code.startswith("proptest!"):
                 return TEST.sub("", text)
-        return without_trials(text, names)
+        return without_trials(text, names[file])
 
     # A test may also read its own file, or that of another test.
-    read = {name for it in parts for name in re.findall(r'(\w+\.rs)"', it.item.code)}
-    for file in {it.module.file for it in parts}:
-        if file.name not in read:
+    read = {path for it in parts for path in re.findall(r'(\w[\w/]*\.rs)"', it.item.code)}
+    for file in names:
+        if not any(map(file.match, read)):
             file.write_text("".join(reduced(file, text) for text in released_items.split(file.read_text())))
 
 
-def without_trials(source: str, kept: set[str | None]) -> str:
-    """Leaves the tests with the `kept` names in each `trials!` list."""
+def without_trials(source: str, kept: set[str]) -> str:
+    """Leaves the tests with the `kept` names in each `trials!` list, and makes `main` run no others."""
 
     def shortened(found: re.Match[str]) -> str:
         lines = found[2].splitlines(keepends=True)
@@ -198,7 +210,10 @@ def without_trials(source: str, kept: set[str | None]) -> str:
         # The compiler cannot infer the type of an empty list.
         return found[1] + "".join(wanted or lines[:1])
 
-    return TRIALS.sub(shortened, source)
+    # A name may go on after that of the function, for example with a number.
+    is_kept = " || ".join(f'it.name().contains("{name}")' for name in sorted(kept)) or "true"
+    run = rf"trials::run(\1.into_iter().filter(|it| {is_kept}).collect())\n}}"
+    return RUN.sub(run, TRIALS.sub(shortened, source))
 
 
 def modules(file: Path, name: str, parent: Module | None = None, *, has_own_directory: bool = False) -> list[Module]:

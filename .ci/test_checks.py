@@ -6,6 +6,7 @@ import tempfile
 import unittest
 from pathlib import Path
 from typing import ClassVar
+from unittest.mock import patch
 
 import changed
 import manual
@@ -113,7 +114,7 @@ class ReleasedChanges(unittest.TestCase):
             "#[test]\nfn one() { assert!(x); start(); }\n"
             '#[test]\nfn text() {\n    drop(\'{\', r#""\n}\n// kept\n"#);\n}\n'
         ),
-        "p/tests/it/b.rs": 'fn two() { synod_testkit::net::port(); read("../docs/page.md"); }\n',
+        "p/tests/it/b.rs": 'pub fn two() { synod_testkit::net::port(); read("../docs/page.md"); }\n',
         "p/tests/it/c.rs": 'impl Rig { fn helper() {} }\nproptest! {\n    #[test]\n    fn any() { 1; }\n}\n',
         "p/tests/it/support.rs": 'struct Rig(u8);\npub fn rig() -> Rig { include_str!("../../src/lib.rs") }\n',
     }
@@ -198,6 +199,32 @@ class ReleasedChanges(unittest.TestCase):
         self.assertEqual(main, self.TREE[self.MAIN].replace("    a::one,\n", ""))
         self.assertNotIn("#[test]", a + c)
         self.assertEqual(b, self.TREE["p/tests/it/b.rs"])
+
+    def test_a_test_that_main_names_is_selected_alone(self) -> None:
+        main = 'mod a;\nmod b;\nfn main() {\n    let all = vec![plain("one", a::one), plain("two", b::two)];\n    trials::run(all)\n}\n'
+        with patch.dict(self.TREE, {self.MAIN: main}):
+            program = self.compare("p/tests/it/b.rs", "port", "address")
+        released_changes.turn_off_unchanged([program])
+        filtered = main.replace("run(all)", 'run(all.into_iter().filter(|it| it.name().contains("two")).collect())')
+        self.assertEqual(program.parts[0].module.file.read_text(), filtered)
+
+        # The filter would not find this test by its name.
+        with patch.dict(self.TREE, {self.MAIN: main.replace('"two"', '"second"')}):
+            program = self.compare("p/tests/it/b.rs", "port", "address")
+        self.assertEqual(program.changed, program.parts)
+
+    def test_an_argument_that_looks_like_a_test_is_support_code(self) -> None:
+        with patch.dict(self.TREE, {"p/tests/it/b.rs": 'const X: u8 = 1;\npub fn two() { replace("X", X); }\n'}):
+            program = self.compare("p/tests/it/b.rs", "1", "2")
+        self.assertEqual([it.item.name for it in program.changed], ["two"])
+
+    def test_only_the_file_that_a_test_reads_stays_whole(self) -> None:
+        for path, is_whole in [("main.rs", True), ("../it/main.rs", True), ("../../src/main.rs", False)]:
+            reader = {"p/tests/it/b.rs": f'fn two() {{ include_str!("{path}"); port(); }}\n'}
+            with self.subTest(path), patch.dict(self.TREE, reader):
+                program = self.compare("p/tests/it/b.rs", "port", "address")
+                released_changes.turn_off_unchanged([program])
+                self.assertEqual("a::one" in program.parts[0].module.file.read_text(), is_whole)
 
 
 class Changed(unittest.TestCase):
