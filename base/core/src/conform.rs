@@ -117,11 +117,7 @@ pub struct Violation {
 }
 
 // `unwrap` and `?` in a test print this form, which must keep the lines of the sequence.
-impl fmt::Debug for Violation {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(self, f)
-    }
-}
+crate::debug_as_display!(Violation);
 
 /// The rules that the suites check.
 pub mod rule {

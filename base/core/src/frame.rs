@@ -11,7 +11,8 @@
 
 use bytes::{Buf, Bytes, BytesMut};
 
-use crate::codec::{Decode, DecodeError};
+use crate::codec::formats::decode_version;
+use crate::codec::{Decode, DecodeError, need};
 use crate::machine::GroupId;
 
 /// The format version that this build writes, and the only one that it reads.
@@ -79,15 +80,8 @@ pub fn frame_len(input: &[u8], limit: usize) -> Result<Option<usize>, DecodeErro
 /// [`DecodeError`] if the frame is incomplete, too long, damaged or of another version. The content
 /// of `input` is then unspecified.
 pub fn read_frame(input: &mut Bytes, limit: usize) -> Result<(GroupId, Bytes), DecodeError> {
-    let short = |needed: usize, left: usize| DecodeError::Short {
-        what: "frame",
-        needed: needed as u64,
-        left,
-    };
-    let total = frame_len(input, limit)?.ok_or_else(|| short(HEADER, input.len()))?;
-    if input.len() < total {
-        return Err(short(total, input.len()));
-    }
+    let total = frame_len(input, limit)?.unwrap_or(HEADER);
+    need(input, "frame", total)?;
     let mut frame = input.split_to(total);
     let length = frame.get_u32_le();
     let found = frame.get_u32_le();
@@ -99,14 +93,7 @@ pub fn read_frame(input: &mut Bytes, limit: usize) -> Result<(GroupId, Bytes), D
             computed,
         });
     }
-    let version = frame.get_u8();
-    if version != VERSION {
-        return Err(DecodeError::Version {
-            what: "frame",
-            found: version,
-            supported: VERSION,
-        });
-    }
+    decode_version(&mut frame, "frame", VERSION)?;
     Ok((GroupId::decode(&mut frame)?, frame))
 }
 

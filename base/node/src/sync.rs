@@ -50,14 +50,6 @@ impl Wakers {
         self.0.extend(waker);
     }
 
-    /// Adds a task unless it is there already, since a task may be polled many times before it is
-    /// woken.
-    pub(crate) fn register(&mut self, waker: &Waker) {
-        if !self.0.iter().any(|known| known.will_wake(waker)) {
-            self.0.push(waker.clone());
-        }
-    }
-
     pub(crate) fn wake_all(&mut self) {
         self.0.drain(..).for_each(Waker::wake);
     }

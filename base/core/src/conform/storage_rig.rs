@@ -203,8 +203,11 @@ impl<F: ReopenStorage> Rig<F> {
 
     /// Loads all data and compares it.
     async fn check_contents(&self) -> Checked {
-        for (first, LogIndex(last)) in ranges(&self.image) {
-            let mut after = first.previous().0;
+        let runs = self.image.restored(0).runs;
+        // Load each range without a gap, whatever its terms.
+        for range in runs.chunk_by(|run, next| run.last.next() == next.first) {
+            let mut after = range[0].first.previous().0;
+            let last = range[range.len() - 1].last.0;
             while after < last {
                 after += self.check_load(entries(after, last, CHUNK)).await?;
             }
@@ -276,18 +279,6 @@ fn prefix_len<T: PartialEq>(found: &[T], all: &[T]) -> Result<u64, &'static str>
         len if all.starts_with(found) => Ok(len as u64),
         _ => Err("differs in an index, a stamp, a kind or a byte"),
     }
-}
-
-/// Returns the ranges without a gap, whatever their terms.
-fn ranges(image: &MemoryLog) -> Vec<(LogIndex, LogIndex)> {
-    let mut ranges: Vec<(LogIndex, LogIndex)> = Vec::new();
-    for run in image.restored(0).runs {
-        match ranges.last_mut() {
-            Some((_, last)) if last.next() == run.first => *last = run.last,
-            _ => ranges.push((run.first, run.last)),
-        }
-    }
-    ranges
 }
 
 fn flat(runs: &[Entries]) -> Vec<(LogIndex, Stamp, &Entry)> {

@@ -40,7 +40,7 @@ pub struct MemStorage {
     start: u64,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Disk {
     durable: MemoryLog,
     tail_bytes: usize,
@@ -71,12 +71,7 @@ impl MemStorage {
             disk: Arc::new(Mutex::new(Disk {
                 durable: image,
                 tail_bytes: Self::TAIL_BYTES,
-                start: 0,
-                failed: None,
-                fail_next: None,
-                held: false,
-                waiting: Vec::new(),
-                wakers: Vec::new(),
+                ..Disk::default()
             })),
             start: 0,
         }

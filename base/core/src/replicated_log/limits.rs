@@ -147,29 +147,23 @@ impl LogLimits {
         if let Some((name, _)) = positive.into_iter().find(|(_, value)| *value == 0) {
             return Err(LimitError::Zero { name });
         }
-        let pairs = [
-            (
-                "message_bytes",
-                self.message_bytes,
-                "in_flight_bytes",
-                self.in_flight_bytes,
-            ),
-            (
-                "command_bytes",
-                self.command_bytes,
-                "uncommitted_bytes",
-                self.uncommitted_bytes,
-            ),
-        ];
-        let broken = pairs.into_iter().find(|(_, small, _, large)| small > large);
-        broken.map_or(Ok(()), |(small, small_value, large, large_value)| {
-            Err(LimitError::DoesNotFit {
-                small,
-                small_value,
-                large,
-                large_value,
-            })
-        })
+        if self.message_bytes > self.in_flight_bytes {
+            return Err(LimitError::DoesNotFit {
+                small: "message_bytes",
+                small_value: self.message_bytes,
+                large: "in_flight_bytes",
+                large_value: self.in_flight_bytes,
+            });
+        }
+        if self.command_bytes > self.uncommitted_bytes {
+            return Err(LimitError::DoesNotFit {
+                small: "command_bytes",
+                small_value: self.command_bytes,
+                large: "uncommitted_bytes",
+                large_value: self.uncommitted_bytes,
+            });
+        }
+        Ok(())
     }
 }
 

@@ -261,11 +261,7 @@ impl ApplyQueue {
     /// were requested.
     #[inline]
     pub fn loaded(&mut self, load: LoadId) -> bool {
-        let mine = self.load == Some(load);
-        if mine {
-            self.load = None;
-        }
-        mine
+        self.load.take_if(|own| *own == load).is_some()
     }
 
     /// Returns the part of a loaded run that is to be delivered now, up to `through`.
@@ -286,11 +282,7 @@ impl ApplyQueue {
 
     /// Ends a pause that is over. Returns whether there was one.
     pub fn resume(&mut self, now: Instant) -> bool {
-        let over = self.paused.is_some_and(|until| until <= now);
-        if over {
-            self.paused = None;
-        }
-        over
+        self.paused.take_if(|until| *until <= now).is_some()
     }
 
     // Snapshots.

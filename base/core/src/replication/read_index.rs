@@ -113,32 +113,28 @@ impl ReadIndexQueue {
             return;
         }
         let reader = ReadOrigin::Here(TicketRange::one(ticket));
-        self.push(PendingRead {
-            reader,
-            index,
-            round,
-        });
+        self.push(reader, index, round);
     }
 
     /// Adds a read that a follower has forwarded, which needs `index` and is confirmed by `round`.
     #[inline]
     pub fn peer(&mut self, node: NodeId, life: u64, ticket: Ticket, index: LogIndex, round: Round) {
         let reader = ReadOrigin::Peer { node, life, ticket };
-        self.push(PendingRead {
+        self.push(reader, index, round);
+    }
+
+    fn push(&mut self, reader: ReadOrigin, index: LogIndex, round: Round) {
+        debug_assert!(
+            self.waiting
+                .back()
+                .is_none_or(|last| last.round <= round && last.index <= index),
+            "rounds and what is committed only grow: the first read is the first to be answered"
+        );
+        self.waiting.push_back(PendingRead {
             reader,
             index,
             round,
         });
-    }
-
-    fn push(&mut self, read: PendingRead) {
-        debug_assert!(
-            self.waiting
-                .back()
-                .is_none_or(|last| last.round <= read.round && last.index <= read.index),
-            "rounds and what is committed only grow: the first read is the first to be answered"
-        );
-        self.waiting.push_back(read);
     }
 
     /// Returns the first round that a read waits for. No read can be confirmed before a quorum has

@@ -39,47 +39,20 @@ const MAX_DELAY: Duration = Duration::from_millis(5);
 /// The driver's side of the thread. Dropping it ends the thread after its present job.
 pub(super) struct Thread {
     queue: Arc<Queue>,
+    /// The jobs that are not passed to the thread yet.
+    jobs: Vec<Job>,
     gathered: Gathered,
 }
 
-/// The jobs that are not passed to the thread yet.
+/// A summary of the jobs that are not passed to the thread yet.
 #[derive(Default)]
 struct Gathered {
-    jobs: Vec<Job>,
     /// The number of entries in these jobs.
     entries: usize,
     /// The time of the first job.
     since: Option<NodeInstant>,
     /// Whether a request waits for one of them.
     urgent: bool,
-}
-
-impl Gathered {
-    fn push(&mut self, job: Job, now: NodeInstant) {
-        match &job {
-            Job::Apply(committed) => {
-                self.entries += committed.entries.len();
-                self.urgent |= committed.ticket.is_some();
-            }
-            Job::Query(..) | Job::Freeze | Job::Backup(_) | Job::Restore(..) => self.urgent = true,
-        }
-        self.since.get_or_insert(now);
-        self.jobs.push(job);
-    }
-
-    /// Returns the time at which to pass on the jobs; `None` for the end of this turn.
-    fn deadline(&self) -> Option<NodeInstant> {
-        let can_wait = !self.urgent && self.entries < GROUP;
-        self.since
-            .filter(|_| can_wait)
-            .map(|since| since + MAX_DELAY)
-    }
-
-    /// Moves all jobs to `jobs`.
-    fn drain_into(&mut self, jobs: &mut Vec<Job>) {
-        move_all(&mut self.jobs, jobs);
-        (self.entries, self.since, self.urgent) = (0, None, false);
-    }
 }
 
 impl Thread {
@@ -94,6 +67,7 @@ impl Thread {
         match started {
             Ok(_detached) => Ok(Self {
                 queue,
+                jobs: Vec::new(),
                 gathered: Gathered::default(),
             }),
             Err(error) => Err(NodeError::Thread(format!("{name}: {error}"))),
@@ -102,28 +76,43 @@ impl Thread {
 
     /// Adds a job, which the next [`flush`](Self::flush) passes to the thread.
     pub(super) fn push(&mut self, job: Job, now: NodeInstant) {
-        self.gathered.push(job, now);
+        let gathered = &mut self.gathered;
+        match &job {
+            Job::Apply(committed) => {
+                gathered.entries += committed.entries.len();
+                gathered.urgent |= committed.ticket.is_some();
+            }
+            Job::Query(..) | Job::Freeze | Job::Backup(_) | Job::Restore(..) => {
+                gathered.urgent = true;
+            }
+        }
+        gathered.since.get_or_insert(now);
+        self.jobs.push(job);
     }
 
-    /// Returns the time at which [`flush`](Self::flush) passes on jobs without a waiting request.
+    /// Returns the time at which [`flush`](Self::flush) passes on jobs without a waiting request;
+    /// `None` for the end of this turn.
     pub(super) fn deadline(&self) -> Option<NodeInstant> {
-        self.gathered.deadline()
+        let since = self.gathered.since?;
+        let can_wait = !self.gathered.urgent && self.gathered.entries < GROUP;
+        can_wait.then(|| since + MAX_DELAY)
     }
 
     /// Passes the gathered jobs to the thread, if a request waits for one or their time has come.
     pub(super) fn flush(&mut self, now: NodeInstant) {
-        if self.gathered.deadline().is_none_or(|at| at <= now) {
+        if self.deadline().is_none_or(|at| at <= now) {
             self.flush_all();
         }
     }
 
     /// Passes all gathered jobs to the thread.
     pub(super) fn flush_all(&mut self) {
-        if self.gathered.jobs.is_empty() {
+        if self.jobs.is_empty() {
             return;
         }
         let mut state = lock(&self.queue.state);
-        self.gathered.drain_into(&mut state.jobs);
+        move_all(&mut self.jobs, &mut state.jobs);
+        self.gathered = Gathered::default();
         self.wake(state);
     }
 

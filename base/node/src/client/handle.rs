@@ -10,8 +10,7 @@ use synod_core::client::ClientError;
 use synod_core::replicated_log::Entry;
 use synod_core::{LogIndex, ReadLevel, SessionToken};
 
-use crate::handle::status_watch::StatusWatch;
-use crate::mailbox::{Answer, Cost, Full, Inbox, Promise};
+use crate::mailbox::{Answer, Cost, Full, Inbox, Promise, StatusWatch};
 
 /// The reply to a request of a client.
 #[derive(Clone, PartialEq, Eq, Debug)]

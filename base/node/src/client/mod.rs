@@ -23,8 +23,7 @@ pub use handle::ClientReply as ClientDone;
 pub use handle::{ClientCallError, ClientHandle, ClientReply, Requested};
 
 use crate::Handle;
-use crate::handle::status_watch::StatusWatch;
-use crate::mailbox::{Inbox, InboxLimits};
+use crate::mailbox::{Inbox, InboxLimits, StatusWatch};
 use handle::Shared;
 
 /// The limits on requests under way at a client. Further requests are rejected at once, with

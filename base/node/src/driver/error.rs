@@ -53,8 +53,4 @@ pub enum NodeError {
     Thread(String),
 }
 
-impl core::fmt::Debug for NodeError {
-    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
-        core::fmt::Display::fmt(self, f)
-    }
-}
+synod_core::debug_as_display!(NodeError);

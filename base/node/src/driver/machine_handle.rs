@@ -14,7 +14,7 @@ use synod_core::{Instant, Machine};
 
 use super::tickets::{Caller, Tickets};
 use super::{App, Flow, Limits, NodeError, Traffic};
-use crate::mailbox::{Answer, Cost, Full, Inbox, InboxLimits, Permit, Promise};
+use crate::mailbox::{Answer, Cost, Full, Inbox, InboxLimits, Permit, Promise, StatusWatch};
 use crate::sync::{Wakers, lock, wake_unlocked};
 
 /// The most commands that one round takes.
@@ -31,13 +31,7 @@ pub(super) struct Shared<M: Machine> {
     inbox: Inbox<Request<M>>,
     refused_calls: AtomicU64,
     pub(super) events: Arc<Queue<M::Event>>,
-    ended: Mutex<Ended>,
-}
-
-#[derive(Default)]
-struct Ended {
-    over: bool,
-    wakers: Wakers,
+    status: StatusWatch<()>,
 }
 
 impl<M: Machine> Shared<M> {
@@ -50,7 +44,7 @@ impl<M: Machine> Shared<M> {
             }),
             refused_calls: AtomicU64::new(0),
             events: Arc::new(Queue::new(limits.max_events)),
-            ended: Mutex::default(),
+            status: StatusWatch::new(),
         }
     }
 
@@ -126,15 +120,7 @@ impl<M: Machine> MachineHandle<M> {
     pub async fn shutdown(&self) {
         // A closed inbox means that the driver is already ending.
         let _closed = self.0.inbox.push_free(Request::Shutdown);
-        core::future::poll_fn(|cx| {
-            let mut ended = lock(&self.0.ended);
-            if ended.over {
-                return Poll::Ready(());
-            }
-            ended.wakers.register(cx.waker());
-            Poll::Pending
-        })
-        .await;
+        self.0.status.ended().await;
     }
 }
 
@@ -289,9 +275,7 @@ impl<M: Machine> HandleApp<M> {
         };
         self.wakers.push(consumer);
         self.wakers.wake_all();
-        let mut ended = lock(&self.shared.ended);
-        ended.over = true;
-        ended.wakers.wake_all();
+        self.shared.status.end();
     }
 }
 

@@ -10,11 +10,10 @@ mod report;
 pub(crate) mod request;
 mod serve;
 mod sessions;
-pub(crate) mod status_watch;
 pub(crate) mod successor;
 
 use alloc::sync::Arc;
-use core::task::Poll;
+use core::future::poll_fn;
 use core::time::Duration;
 use std::path::PathBuf;
 use std::sync::Mutex;
@@ -44,10 +43,9 @@ pub use request::{ProposeResponse, ReadResponse};
 pub(crate) use sessions::SessionSupport;
 
 use crate::backup::{self, Backup, BackupError, BackupInfo, BackupKind};
-use crate::mailbox::{Cost, Full, Inbox, Promise};
+use crate::mailbox::{Cost, Full, Inbox, Promise, StatusWatch};
 use crate::sync::lock;
 use request::{ProposeResult, Request};
-use status_watch::StatusWatch;
 
 /// The most backups under way. Each keeps a frozen state, which may be a whole copy.
 const MAX_BACKUPS: usize = 2;
@@ -213,9 +211,8 @@ impl Handle {
             ..Cost::ONE
         };
         let sent = self.shared.inbox.ask(cost, request);
-        let answer = sent.map_err(|full| self.not_proposed(full, None))?;
-        let outcome = answer.await.unwrap_or(Err(ProposeError::Unknown));
-        outcome.map(|applied| applied.index)
+        let proposal = Proposal::new(sent.map_err(|full| self.not_proposed(full, None)));
+        Ok(proposal.await?.index)
     }
 
     /// Starts a transfer of leadership from this node to `to`. [`status`](Self::status) and
@@ -261,18 +258,14 @@ impl Handle {
         let mut watcher = self.shared.status.watch();
         self.shared.status.request();
         self.shared.inbox.nudge().map_err(|_| WaitError::Stopped)?;
-        let found = core::future::poll_fn(|cx| {
-            while let Poll::Ready(news) = watcher.poll(cx) {
-                match news {
-                    Some(status) if condition(&status) => {
-                        return Poll::Ready(Ok(Arc::unwrap_or_clone(status)));
-                    }
-                    Some(_) => {}
-                    None => return Poll::Ready(Err(WaitError::Stopped)),
+        let found = async {
+            while let Some(status) = poll_fn(|cx| watcher.poll(cx)).await {
+                if condition(&status) {
+                    return Ok(Arc::unwrap_or_clone(status));
                 }
             }
-            Poll::Pending
-        });
+            Err(WaitError::Stopped)
+        };
         let found = timeout(&*self.shared.clock, within, found).await;
         found.map_err(|_| WaitError::TimedOut {
             within,
@@ -405,7 +398,7 @@ impl Shared {
         let mut watcher = watch.watch();
         watch.request();
         self.inbox.nudge().map_err(|_| Stopped)?;
-        let news = core::future::poll_fn(|cx| watcher.poll(cx)).await;
+        let news = poll_fn(|cx| watcher.poll(cx)).await;
         news.map(Arc::unwrap_or_clone).ok_or(Stopped)
     }
 

@@ -261,9 +261,7 @@ impl<R> Inbox<R> {
             state.bytes = 0;
         } else {
             let count = state.queue.len().min(limit);
-            for (request, bytes) in state.queue.drain(..count) {
-                into.push_back((request, bytes));
-            }
+            into.extend(state.queue.drain(..count));
             state.bytes -= into.iter().rev().take(count).map(|(_, b)| b).sum::<usize>();
         }
         if state.queue.is_empty() {

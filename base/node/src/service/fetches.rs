@@ -85,16 +85,13 @@ impl Fetches {
         durable: LogIndex,
         max_bytes: usize,
     ) -> Option<(u64, LogLoad)> {
-        let fetch = loop {
-            let first = self.queued.front()?;
-            if first.after >= durable && !first.promise.is_abandoned() {
-                return None;
-            }
-            let fetch = self.queued.pop_front()?;
-            if !fetch.promise.is_abandoned() {
-                break fetch;
-            }
-        };
+        while self.queued.front()?.promise.is_abandoned() {
+            self.queued.pop_front();
+        }
+        if self.queued.front()?.after >= durable {
+            return None;
+        }
+        let fetch = self.queued.pop_front()?;
         self.keys += 1;
         let load = LogLoad::Entries {
             after: fetch.after,

@@ -41,9 +41,8 @@ use synod_core::{Clock, LogStorage, NodeId, ReplicatedLog, StateMachine, Transpo
 
 use crate::apply::{View, Worker};
 use crate::driver::run;
-use crate::handle::status_watch::StatusWatch;
 use crate::handle::{EventBroadcast, Handle, SessionSupport, Shared, SharedMetrics};
-use crate::mailbox::{Inbox, InboxLimits};
+use crate::mailbox::{Inbox, InboxLimits, StatusWatch};
 use crate::{Environment, NodeError};
 pub use config::{Config, ConfigBuilder, ConfigError};
 pub use markers::Database;

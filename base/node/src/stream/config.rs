@@ -2,7 +2,6 @@
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
-use core::fmt;
 use core::time::Duration;
 
 use bytes::Bytes;
@@ -135,19 +134,16 @@ impl StreamConfig {
     }
 }
 
-impl fmt::Debug for StreamConfig {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("StreamConfig")
-            .field("node", &self.node)
-            .field("cluster", &self.cluster)
-            .field("group", &self.group)
-            .field("peers", &self.peers)
-            .field("limits", &self.limits)
-            .field("timing", &self.timing)
-            .field("accept_unknown", &self.accept_unknown)
-            .finish_non_exhaustive()
-    }
-}
+crate::debug::opaque!(
+    StreamConfig,
+    node,
+    cluster,
+    group,
+    peers,
+    limits,
+    timing,
+    accept_unknown
+);
 
 /// A builder of a [`StreamConfig`].
 ///

@@ -10,6 +10,7 @@
 //! version may add fields to the end of a hello.
 
 use bytes::{BufMut, Bytes, BytesMut};
+use synod_core::codec::formats::trailing;
 use synod_core::codec::need;
 use synod_core::machine::ClusterKey;
 use synod_core::{ClusterId, Decode, DecodeError, Encode, NodeId};
@@ -216,12 +217,7 @@ impl Decode for Opening {
         let (tag, mut body) = unseal(input)?;
         if tag == 1 {
             let hello = Hello::decode(&mut body)?;
-            let key = if body.is_empty() {
-                None
-            } else {
-                Option::decode(&mut body)?
-            };
-            let key = key.map(ClusterKey);
+            let key = trailing::decode(&mut body)?.flatten().map(ClusterKey);
             return Ok(Self::Hello(KeyedHello { hello, key }));
         }
         if tag == INQUIRY {

@@ -38,24 +38,15 @@ struct Entry {
     handle: AbortHandle,
     host: String,
     is_peer: bool,
-    progress: Arc<Progress>,
+    /// Whether anything has arrived on the connection: one of the following constants.
+    progress: Arc<AtomicU8>,
 }
-
-/// Whether anything has arrived on a connection.
-#[derive(Debug, Default)]
-struct Progress(AtomicU8);
 
 const UNREAD: u8 = 0;
 const SILENT: u8 = 1;
 const RECEIVED: u8 = 2;
 /// The other end has closed or reset the connection before its first byte.
 const PROBE: u8 = 3;
-
-impl Progress {
-    fn is_silent(&self) -> bool {
-        self.0.load(Ordering::Relaxed) == SILENT
-    }
-}
 
 impl PendingHandshakes {
     /// Adds a connection from `remote`, whose handshake `handle` can abort. If there are `most`
@@ -75,7 +66,7 @@ impl PendingHandshakes {
         pending.next += 1;
         let host = host(remote).to_string();
         let is_peer = is_peer || pending.peers.contains(&host);
-        let progress = Arc::new(Progress::default());
+        let progress = Arc::new(AtomicU8::new(UNREAD));
         let stream = Watched {
             stream,
             progress: Arc::clone(&progress),
@@ -108,7 +99,7 @@ impl PendingHandshakes {
     pub(crate) fn is_probe(&self, id: u64) -> bool {
         let pending = lock(&self.0);
         let entry = pending.entries.get(&id);
-        entry.is_some_and(|entry| entry.progress.0.load(Ordering::Relaxed) == PROBE)
+        entry.is_some_and(|entry| entry.progress.load(Ordering::Relaxed) == PROBE)
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -124,7 +115,7 @@ impl Pending {
             *by_host.entry(&entry.host).or_default() += 1;
         }
         let victim = self.entries.iter().max_by_key(|(id, entry)| {
-            let silent = entry.progress.is_silent();
+            let silent = entry.progress.load(Ordering::Relaxed) == SILENT;
             (silent, !entry.is_peer, by_host[&*entry.host], Reverse(**id))
         });
         let victim = victim.map(|(id, _)| *id);
@@ -142,7 +133,7 @@ pub(crate) fn host(address: &str) -> &str {
 /// A stream that records whether anything arrives.
 struct Watched {
     stream: BoxStream,
-    progress: Arc<Progress>,
+    progress: Arc<AtomicU8>,
 }
 
 impl AsyncRead for Watched {
@@ -152,8 +143,7 @@ impl AsyncRead for Watched {
         into: &mut [u8],
     ) -> Poll<io::Result<usize>> {
         let read = Pin::new(&mut self.stream).poll_read(cx, into);
-        let progress = &self.progress.0;
-        if matches!(progress.load(Ordering::Relaxed), UNREAD | SILENT) {
+        if matches!(self.progress.load(Ordering::Relaxed), UNREAD | SILENT) {
             let next = match &read {
                 Poll::Ready(Ok(1..)) => RECEIVED,
                 Poll::Ready(Ok(0)) => PROBE,
@@ -161,7 +151,7 @@ impl AsyncRead for Watched {
                 // Another error may be a certificate that the network's own handshake has rejected.
                 Poll::Ready(Err(_)) | Poll::Pending => SILENT,
             };
-            progress.store(next, Ordering::Relaxed);
+            self.progress.store(next, Ordering::Relaxed);
         }
         read
     }

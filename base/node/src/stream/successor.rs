@@ -1,6 +1,5 @@
 //! The next connection of a link, on its way from the handshake to the task that runs the link.
 
-use core::fmt;
 use core::mem;
 use core::sync::atomic::{AtomicBool, Ordering};
 use core::task::Waker;
@@ -13,7 +12,6 @@ use super::{BoxStream, Refusal};
 use crate::sync::lock;
 
 /// The next connection of a link, which a handshake passes to the task of the link.
-#[derive(Debug)]
 pub(crate) struct Successor {
     /// Whether `state` has changed since the link's task has read it.
     changed: AtomicBool,
@@ -21,7 +19,6 @@ pub(crate) struct Successor {
     link: AtomicWaker,
 }
 
-#[derive(Debug)]
 struct State {
     /// The time of the last security handshake.
     since: Instant,
@@ -33,16 +30,6 @@ enum Next {
     /// The peer may already use the next connection.
     Announced,
     Ready(BoxStream),
-}
-
-impl fmt::Debug for Next {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::None => "None",
-            Self::Announced => "Announced",
-            Self::Ready(_) => "Ready",
-        })
-    }
 }
 
 impl Successor {

@@ -17,7 +17,6 @@ use super::{KIND_PING, Refusal};
 use crate::sync::lock;
 
 /// An incarnation of a link.
-#[derive(Debug)]
 pub(crate) struct LinkState {
     pub(crate) id: LinkId,
     pub(crate) peer: NodeId,
@@ -71,7 +70,6 @@ impl Liveness {
 }
 
 /// The peers in the address book, and others that have a link.
-#[derive(Debug)]
 pub(crate) struct Table {
     peers: BTreeMap<NodeId, Peer>,
     next_link: u64,
@@ -90,7 +88,6 @@ pub(crate) struct Table {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Entry(u64);
 
-#[derive(Debug)]
 struct Peer {
     entry: Entry,
     /// `None` for a peer that is not in the address book and has dialled this node.

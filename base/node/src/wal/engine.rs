@@ -150,11 +150,11 @@ impl Engine {
     /// Returns a reader of this log, for any thread. It works even after this engine is dropped.
     #[must_use]
     pub fn reader(&self) -> Reader {
-        Reader::new(
-            Arc::clone(&self.shared),
-            self.dir.clone(),
-            self.config.tail_bytes(),
-        )
+        Reader {
+            shared: Arc::clone(&self.shared),
+            dir: self.dir.clone(),
+            tail_bytes: self.config.tail_bytes(),
+        }
     }
 
     /// Returns the counters of the log.

@@ -98,7 +98,11 @@ impl Inspection {
             });
         }
         let contents = shared.restored();
-        let reader = Reader::new(Arc::new(Mutex::new(shared)), dir, 0);
+        let reader = Reader {
+            shared: Arc::new(Mutex::new(shared)),
+            dir,
+            tail_bytes: 0,
+        };
         Ok(Self {
             report,
             contents,

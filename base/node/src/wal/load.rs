@@ -21,25 +21,13 @@ use super::shared::Shared;
 pub struct Reader {
     pub(super) shared: Arc<Mutex<Shared>>,
     pub(super) dir: LogDirectory,
-    tail_bytes: usize,
+    pub(super) tail_bytes: usize,
 }
 
 /// An extent to read, with its position in a segment.
 type Part = (Span, Extent);
 
 impl Reader {
-    pub(super) const fn new(
-        shared: Arc<Mutex<Shared>>,
-        dir: LogDirectory,
-        tail_bytes: usize,
-    ) -> Self {
-        Self {
-            shared,
-            dir,
-            tail_bytes,
-        }
-    }
-
     /// Reads entries or a chunk of the current snapshot, as
     /// [`Storage::load`](synod_core::Storage::load) does. Blocks.
     ///

@@ -19,6 +19,7 @@ use synod_core::{DecodeError, GroupId};
 
 use super::format::{FileName, LAYOUT, Serial, advise};
 use super::log_files::{LogDirectory, LogFile};
+use super::segment::unreadable;
 use crate::sync::lock;
 
 const MAGIC: [u8; 8] = *b"synodsnp";
@@ -72,16 +73,7 @@ impl SnapshotFile {
             id.encode(out);
         });
         file.write(&header, 0)?;
-        Ok(Self {
-            file,
-            owner,
-            serial,
-            id,
-            pieces: Vec::new(),
-            len: 0,
-            end: header.len() as u64,
-            rest: Mutex::default(),
-        })
+        Ok(Self::empty(file, owner, serial, id, header.len() as u64))
     }
 
     /// Opens a file with at least `len` bytes of snapshot `id`. With `verify` all contents are read
@@ -95,7 +87,19 @@ impl SnapshotFile {
     ) -> Result<Self, StorageError> {
         let file = dir.open(&FileName::Snapshot(serial).to_string())?;
         let end = check_header(&file, owner, (serial, id))?;
-        let mut snapshot = Self {
+        let mut snapshot = Self::empty(file, owner, serial, id, end);
+        let found = snapshot.find_pieces(len, verify);
+        if matches!(found, Err(StorageError::Corrupt { .. })) && !verify {
+            // A damaged length makes all later positions wrong, so checksums must find the damage.
+            (snapshot.pieces, snapshot.len, snapshot.end) = (Vec::new(), 0, end);
+            snapshot.find_pieces(len, true)?;
+        }
+        found.map(|()| snapshot)
+    }
+
+    /// Returns a snapshot without pieces, whose header ends at byte `end` of the file.
+    fn empty(file: LogFile, owner: Owner, serial: Serial, id: SnapshotId, end: u64) -> Self {
+        Self {
             file,
             owner,
             serial,
@@ -104,14 +108,7 @@ impl SnapshotFile {
             len: 0,
             end,
             rest: Mutex::default(),
-        };
-        let found = snapshot.find_pieces(len, verify);
-        if matches!(found, Err(StorageError::Corrupt { .. })) && !verify {
-            // A damaged length makes all later positions wrong, so checksums must find the damage.
-            (snapshot.pieces, snapshot.len, snapshot.end) = (Vec::new(), 0, end);
-            snapshot.find_pieces(len, true)?;
         }
-        found.map(|()| snapshot)
     }
 
     /// Verifies the header again.
@@ -294,13 +291,7 @@ fn check_header(
         Ok((bytes.len() - rest.len()) as u64)
     };
     header().map_err(|error| match error {
-        DecodeError::Version {
-            found, supported, ..
-        } => StorageError::Version {
-            place: file.place().to_string(),
-            found,
-            supported,
-        },
+        DecodeError::Version { .. } => unreadable(file, 0, "the header", error),
         other => file.corrupt(0, advise(other)),
     })
 }

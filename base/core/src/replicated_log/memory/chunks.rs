@@ -45,8 +45,7 @@ impl ChunkedBytes {
 
     /// Returns the whole contents.
     pub(super) fn whole(&self) -> Bytes {
-        let len = usize::try_from(self.len()).unwrap_or(usize::MAX);
-        self.read(0, len).unwrap_or_default()
+        self.read(0, usize::MAX).unwrap_or_default()
     }
 
     fn bytes(&self) -> impl Iterator<Item = u8> {

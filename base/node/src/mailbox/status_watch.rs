@@ -1,5 +1,5 @@
-//! The status that the driver last published, for [`Handle::status`](super::Handle::status) and
-//! [`Handle::wait_for_status`](super::Handle::wait_for_status).
+//! The status that the driver last published, for [`Handle::status`](crate::Handle::status) and
+//! [`Handle::wait_for_status`](crate::Handle::wait_for_status).
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
@@ -30,7 +30,7 @@ fn wake_all<T>(mut state: MutexGuard<'_, State<T>>) {
 }
 
 /// A watch channel for the status or the report of a node. The driver publishes only while there
-/// are watchers.
+/// are watchers. Drivers without a status use the channel only to announce their end.
 pub(crate) struct StatusWatch<T = Status> {
     state: Mutex<State<T>>,
     watchers: AtomicUsize,
