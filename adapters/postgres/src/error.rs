@@ -123,15 +123,6 @@ impl SqlError {
         }
     }
 
-    /// Returns the error of a purge whose earlier statements have deleted `rows`.
-    #[cfg(feature = "commit")]
-    pub(crate) fn after_deleting(self, rows: u64) -> Self {
-        if rows == 0 || self.may_have_effect() {
-            return self;
-        }
-        Self::Unknown(format!("after the deletion of {rows} rows: {self}"))
-    }
-
     pub(crate) fn of_write(self) -> StoreError {
         if self.code() == Some(LOCK_NOT_AVAILABLE) {
             StoreError::Unreachable(format!("{self}: {ROW_IS_LOCKED}"))

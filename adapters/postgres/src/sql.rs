@@ -120,6 +120,32 @@ pub(crate) async fn fetch_repeating(
     database.fetch(sql, params).await
 }
 
+/// Repeats a statement that deletes and returns up to `batch` rows, until it deletes fewer.
+/// Returns the number of deleted rows.
+#[cfg(feature = "commit")]
+pub(crate) async fn delete_in_batches(
+    database: &impl Database,
+    sql: &str,
+    params: &[Param<'_>],
+    batch: usize,
+) -> Result<u64, SqlError> {
+    let mut total = 0;
+    loop {
+        let deleted = match database.fetch(sql, params).await {
+            // The error must not claim that the whole purge has had no effect.
+            Err(error) if total > 0 && !error.may_have_effect() => {
+                let cause = format!("after the deletion of {total} rows: {error}");
+                return Err(SqlError::Unknown(cause));
+            }
+            rows => rows?.len(),
+        };
+        total += deleted as u64;
+        if deleted < batch {
+            return Ok(total);
+        }
+    }
+}
+
 pub(crate) fn quote_identifier(name: &str) -> String {
     format!("\"{}\"", name.replace('"', "\"\""))
 }

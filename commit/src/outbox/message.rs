@@ -149,8 +149,4 @@ impl fmt::Display for MessageId {
     }
 }
 
-impl fmt::Debug for MessageId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(self, f)
-    }
-}
+synod_core::debug_as_display!(MessageId);

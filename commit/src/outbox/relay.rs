@@ -1,10 +1,9 @@
 //! The driver of a [`RelayMachine`].
 
 use alloc::boxed::Box;
-use alloc::string::{String, ToString as _};
+use alloc::string::ToString as _;
 use alloc::vec::Vec;
 use alloc::{format, vec};
-use core::any::Any;
 use core::future::{pending, poll_fn};
 use core::panic::AssertUnwindSafe;
 use core::pin::pin;
@@ -24,6 +23,7 @@ use super::exchange::{Request, Settlement, Verdict};
 use super::machine::{Action, Answer, RelayMachine, SendId};
 use super::message::Message;
 use super::store::OutboxStore;
+use crate::sync::panic_message;
 
 /// A task that sends the messages of one subscription, at least once and in order for each key.
 #[must_use = "a relay sends nothing until it is run"]
@@ -266,18 +266,12 @@ async fn attempt(
         Ok(Ok(Ok(all))) if all.len() == ids.len() => return iter::zip(ids, all).collect(),
         Ok(Ok(Ok(all))) => format!("{} results for {} messages", all.len(), ids.len()).into(),
         Ok(Ok(Err(error))) => error,
-        Ok(Err(panic)) => format!("the send has panicked: {}", text(&*panic)).into(),
+        Ok(Err(panic)) => format!("the send has panicked: {}", panic_message(&*panic)).into(),
         Err(_) => format!("no acknowledgement within {limit:?}").into(),
     };
     // The cause may be any message of the batch.
     error.is_permanent &= ids.len() == 1;
     iter::zip(ids, iter::repeat(Err(error))).collect()
-}
-
-fn text(panic: &dyn Any) -> &str {
-    let formatted = panic.downcast_ref().map(String::as_str);
-    let constant = panic.downcast_ref().copied();
-    formatted.or(constant).unwrap_or("no message")
 }
 
 impl<S, F> fmt::Debug for Relay<S, F> {

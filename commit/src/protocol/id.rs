@@ -38,11 +38,7 @@ impl fmt::Display for TransactionId {
     }
 }
 
-impl fmt::Debug for TransactionId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(self, f)
-    }
-}
+synod_core::debug_as_display!(TransactionId);
 
 /// A text that is not the expected kind of id.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]

@@ -29,7 +29,7 @@ use super::step::StepError;
 use super::store::{Change, QUOTED_ID, Row, State};
 use crate::InvalidSetting;
 use crate::admission::Admission;
-use crate::sync::lock;
+use crate::sync::{lock, panic_message};
 
 /// A repeated write saves the wait for a takeover after a broken connection.
 const WRITE_ATTEMPTS: u32 = 3;
@@ -305,11 +305,7 @@ impl Runner {
             Ok(Some(Ok(answer))) => return answer,
             Ok(Some(Err(late))) => late.to_string(),
             Ok(None) => "the runner has dropped the call at the end of its lease".into(),
-            Err(panic) => {
-                let text = panic.downcast_ref::<String>().map(String::as_str);
-                let text = text.or_else(|| panic.downcast_ref().copied());
-                format!("the step has panicked: {}", text.unwrap_or("no message"))
-            }
+            Err(panic) => format!("the step has panicked: {}", panic_message(&*panic)),
         };
         Err(StepError::Unknown(failure))
     }

@@ -9,7 +9,7 @@ use synod_commit::outbox::{Arrival, check_id, check_name};
 use super::codec::interval;
 use super::error::OutboxError;
 use super::schema::Table;
-use crate::sql::{Database, Param, Transaction};
+use crate::sql::{Database, Param, Transaction, delete_in_batches};
 use crate::tables::InvalidTable;
 
 const FORMAT: &str = "inbox 1";
@@ -117,14 +117,6 @@ impl Inbox {
         ));
         let age = interval(age);
         let params = [Param::Text(&self.consumer), Param::Text(&age)];
-        let mut total = 0;
-        loop {
-            let rows = database.fetch(&sql, &params).await;
-            let deleted = rows.map_err(|error| error.after_deleting(total))?.len();
-            total += deleted as u64;
-            if deleted < BATCH {
-                return Ok(total);
-            }
-        }
+        Ok(delete_in_batches(database, &sql, &params, BATCH).await?)
     }
 }

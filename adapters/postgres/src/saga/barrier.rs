@@ -8,7 +8,7 @@ use synod_commit::saga::{Phase, StepError};
 
 use super::sql::{ADVICE, DURABLY, create_table, micros};
 use crate::error::SqlError;
-use crate::sql::{Database, Param, Transaction};
+use crate::sql::{Database, Param, Transaction, delete_in_batches};
 use crate::tables::{InvalidTable, quote_table};
 
 const PURGE_ROWS: usize = 1000;
@@ -168,17 +168,7 @@ impl Barrier {
             RETURNING ''::bytea",
             table = self.table
         );
-        let mut total = 0;
-        loop {
-            let rows = database.fetch(&sql, &params).await;
-            let removed = rows
-                .map_err(|error| error.after_deleting(total as u64))?
-                .len();
-            total += removed;
-            if removed < PURGE_ROWS {
-                return Ok(total);
-            }
-        }
+        Ok(delete_in_batches(database, &sql, &params, PURGE_ROWS).await? as usize)
     }
 
     async fn end_action(

@@ -4,7 +4,6 @@ use alloc::format;
 use alloc::string::String;
 
 use bytes::{Bytes, BytesMut};
-use synod_core::codec::formats::decode_version;
 use synod_core::{Decode, DecodeError, Encode};
 
 use crate::protocol::FORMAT;
@@ -43,23 +42,18 @@ pub fn decode<T: Decode>(value: Bytes) -> Result<Option<T>, String> {
 
 synod_core::codec! {
     struct Record: "record of a seat", version FORMAT { promised, accepted, value };
+    struct Identity: "identity of a log", version FORMAT { log, position as Swapped, is_founded };
 }
 
-impl Encode for Identity {
-    fn encode(&self, out: &mut BytesMut) {
-        let (position, stores) = self.position;
-        ((FORMAT, self.log), ((stores, position), self.is_founded)).encode(out);
+/// The format of a position: the number of stores comes first.
+struct Swapped;
+
+impl Swapped {
+    fn encode(&(position, stores): &(u64, u64), out: &mut BytesMut) {
+        (stores, position).encode(out);
     }
-}
 
-impl Decode for Identity {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        decode_version(input, "identity of a log", FORMAT)?;
-        let (log, (stores, position)) = Decode::decode(input)?;
-        Ok(Self {
-            log,
-            position: (position, stores),
-            is_founded: Decode::decode(input)?,
-        })
+    fn decode(input: &mut Bytes) -> Result<(u64, u64), DecodeError> {
+        Decode::decode(input).map(|(stores, position)| (position, stores))
     }
 }
