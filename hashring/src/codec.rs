@@ -20,6 +20,20 @@ synod_core::codec! {
     // Clients rely on the first node of a route.
     struct Route<S>: "a route" { span, epoch, nodes },
         require |route| !route.nodes.is_empty() => "it has no nodes";
+
+    struct Routes<S: Span>: "a table of routes" { routes },
+        require |table| ascend(&table.routes, |route| &route.span) => "they do not ascend";
+
+    struct Plan<S: Span>: "a plan" { moves },
+        require |plan| ascend(&plan.moves, |step| &step.what) => "its moves do not ascend";
+
+    /// The first and the last hash.
+    struct HashRange: "a range of hashes" { first: KeyHash(first), last: KeyHash(last) },
+        require |range| range.first <= range.last => "ends before it begins";
+
+    /// The first key, and the key after the last one.
+    struct KeyRange: "a range of keys" { start, end },
+        require |range| range.ends_after(&range.start) => "ends before it begins";
 }
 
 /// The number of nodes in a byte, then their ids.
@@ -43,35 +57,6 @@ impl Decode for Replicas {
     }
 }
 
-/// The first and the last hash.
-impl Encode for HashRange {
-    fn encode(&self, out: &mut BytesMut) {
-        (self.first().0, self.last().0).encode(out);
-    }
-}
-
-impl Decode for HashRange {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        let (first, last) = Decode::decode(input)?;
-        Self::new(KeyHash(first), KeyHash(last)).map_err(|_| backwards("a range of hashes"))
-    }
-}
-
-/// The first key, and the key after the last one.
-impl Encode for KeyRange {
-    fn encode(&self, out: &mut BytesMut) {
-        self.start().encode(out);
-        self.end().cloned().encode(out);
-    }
-}
-
-impl Decode for KeyRange {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        let (start, end): (Bytes, _) = Decode::decode(input)?;
-        Self::new(start, end).map_err(|_| backwards("a range of keys"))
-    }
-}
-
 pub(crate) const fn check_len(
     what: &'static str,
     len: usize,
@@ -87,37 +72,7 @@ pub(crate) const fn check_len(
     Ok(())
 }
 
-const fn backwards(what: &'static str) -> DecodeError {
-    let why = "ends before it begins";
-    DecodeError::Invalid { what, why }
-}
-
-impl<S: Span + Encode> Encode for Plan<S> {
-    fn encode(&self, out: &mut BytesMut) {
-        self.moves().encode(out);
-    }
-}
-
-impl<S: Span + Decode> Decode for Plan<S> {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        Self::from_moves(Decode::decode(input)?).ok_or(DecodeError::Invalid {
-            what: "a plan",
-            why: "its moves do not ascend",
-        })
-    }
-}
-
-impl<S: Span + Encode> Encode for Routes<S> {
-    fn encode(&self, out: &mut BytesMut) {
-        self.overlapping(&S::all()).encode(out);
-    }
-}
-
-impl<S: Span + Decode> Decode for Routes<S> {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        Self::from_ascending(Decode::decode(input)?).ok_or(DecodeError::Invalid {
-            what: "a table of routes",
-            why: "they do not ascend",
-        })
-    }
+/// Returns whether the spans of the items are in ascending order and do not overlap.
+fn ascend<T, S: Span>(items: &[T], span: impl Fn(&T) -> &S) -> bool {
+    items.is_sorted_by(|one, next| span(one).order(span(next)).is_lt())
 }

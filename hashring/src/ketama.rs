@@ -109,7 +109,7 @@ impl Ketama {
         flavor: KetamaFlavor,
         servers: impl IntoIterator<Item = (S, N)>,
     ) -> Result<Self, PlacementError> {
-        Self::build(Program::Md5, Some(flavor), servers.into_iter())
+        Self::build(Program::Md5, Some(flavor), servers)
     }
 
     /// Creates a ring in which every server has 160 points, as in programs without weights such as
@@ -134,7 +134,7 @@ impl Ketama {
     pub fn unweighted<S: Into<String>>(
         servers: impl IntoIterator<Item = (S, NodeId)>,
     ) -> Result<Self, PlacementError> {
-        Self::build(Program::Md5, None, servers.into_iter())
+        Self::build(Program::Md5, None, servers)
     }
 
     /// Creates the ring of libmemcached with `MEMCACHED_BEHAVIOR_KETAMA` and its default hash. That
@@ -150,11 +150,7 @@ impl Ketama {
     pub fn libmemcached_plain<S: Into<String>, N: Into<Node>>(
         servers: impl IntoIterator<Item = (S, N)>,
     ) -> Result<Self, PlacementError> {
-        Self::build(
-            Program::Plain,
-            Some(KetamaFlavor::Libmemcached),
-            servers.into_iter(),
-        )
+        Self::build(Program::Plain, Some(KetamaFlavor::Libmemcached), servers)
     }
 
     /// Creates the ring of twemproxy with its defaults, `distribution: ketama` and
@@ -181,7 +177,7 @@ impl Ketama {
         Self::build(
             Program::Twemproxy,
             Some(KetamaFlavor::Libmemcached),
-            servers.into_iter(),
+            servers,
         )
     }
 
@@ -189,9 +185,10 @@ impl Ketama {
     fn build<S: Into<String>, N: Into<Node>>(
         program: Program,
         flavor: Option<KetamaFlavor>,
-        servers: impl Iterator<Item = (S, N)>,
+        servers: impl IntoIterator<Item = (S, N)>,
     ) -> Result<Self, PlacementError> {
         let mut servers: Vec<(String, Node)> = servers
+            .into_iter()
             // `Nodes` does not read more than this number either.
             .take(MAX_NODES + 1)
             .map(|(name, node)| (name.into(), node.into()))

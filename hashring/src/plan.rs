@@ -36,7 +36,8 @@ use crate::span::{HashRange, Span};
 /// its number of points, times the number of copies.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Plan<S = HashRange> {
-    moves: Vec<Move<S>>,
+    /// The moves in ascending order and without overlaps.
+    pub(crate) moves: Vec<Move<S>>,
 }
 
 /// A range whose nodes change, or the order of its nodes.
@@ -108,13 +109,6 @@ impl<S: Span> Plan<S> {
             }
         }
         Self { moves }
-    }
-
-    /// Restores a plan from its moves. Returns `None` if they are not in ascending order.
-    #[cfg(feature = "migration")]
-    pub(crate) fn from_moves(moves: Vec<Move<S>>) -> Option<Self> {
-        let ascends = |pair: &[Move<S>]| pair[0].what.order(&pair[1].what).is_lt();
-        moves.windows(2).all(ascends).then_some(Self { moves })
     }
 
     /// Returns the moves in ascending order.

@@ -2,7 +2,6 @@
 
 use alloc::vec::Vec;
 use core::fmt;
-use core::ops::ControlFlow;
 
 use crate::choice::Choice;
 use crate::error::{PlacementError, check_size};
@@ -273,7 +272,7 @@ impl Placement for Ring {
     fn rank(&self, key: KeyHash, choice: &mut Choice<'_>) {
         let (before, after) = self.owners.split_at(self.next(key));
         for owner in after.iter().chain(before) {
-            if let ControlFlow::Break(()) = choice.offer(*owner as usize) {
+            if choice.offer(*owner as usize).is_break() {
                 return;
             }
         }

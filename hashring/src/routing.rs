@@ -63,7 +63,7 @@ pub struct Route<S = HashRange> {
 )]
 pub struct Routes<S = HashRange> {
     /// The routes in ascending order and without overlaps.
-    routes: Vec<Route<S>>,
+    pub(crate) routes: Vec<Route<S>>,
 }
 
 impl<S> Default for Routes<S> {
@@ -130,13 +130,6 @@ impl<S: Span> Routes<S> {
             learnt |= self.put(route);
         }
         learnt
-    }
-
-    /// Restores a table from its routes. Returns `None` if they are not in ascending order.
-    #[cfg(feature = "migration")]
-    pub(crate) fn from_ascending(routes: Vec<Route<S>>) -> Option<Self> {
-        let ascends = |pair: &[Route<S>]| pair[0].span.order(&pair[1].span).is_lt();
-        routes.windows(2).all(ascends).then_some(Self { routes })
     }
 
     /// Returns the index of the first route that overlaps `span`, and the index after the last one.

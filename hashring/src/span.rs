@@ -53,8 +53,8 @@ pub trait Span: Clone + Eq + fmt::Debug {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "serde", serde(try_from = "(u64, u64)", into = "(u64, u64)"))]
 pub struct HashRange {
-    first: KeyHash,
-    last: KeyHash,
+    pub(crate) first: KeyHash,
+    pub(crate) last: KeyHash,
 }
 
 impl HashRange {

@@ -1,9 +1,10 @@
 //! The circle of all hashes with the copies on it.
 
 use alloc::collections::BTreeMap;
+use alloc::string::String;
 use alloc::vec::Vec;
 use core::f64::consts::TAU;
-use core::fmt;
+use core::fmt::{self, Write};
 
 use crate::hash::KeyHash;
 use crate::layout::Layout;
@@ -70,11 +71,7 @@ pub(super) fn ranges(
 }
 
 /// Draws the copies of a node. There are `bands` copies of each key.
-pub(super) fn draw_copies(
-    f: &mut fmt::Formatter<'_>,
-    copies: &[Copy],
-    bands: usize,
-) -> fmt::Result {
+pub(super) fn draw_copies(f: &mut String, copies: &[Copy], bands: usize) -> fmt::Result {
     let width = (BANDS / bands as f64).min(BANDS / 2.0);
     for band in copies.chunk_by(|one, next| one.0 == next.0) {
         let steps: Vec<usize> = band.iter().map(|(_, step)| *step).collect();
@@ -85,7 +82,7 @@ pub(super) fn draw_copies(
 }
 
 /// Draws ticks around the bands.
-pub(super) fn draw_ticks(f: &mut fmt::Formatter<'_>, ticks: &[usize]) -> fmt::Result {
+pub(super) fn draw_ticks(f: &mut String, ticks: &[usize]) -> fmt::Result {
     if ticks.is_empty() {
         return Ok(());
     }
@@ -94,7 +91,7 @@ pub(super) fn draw_ticks(f: &mut fmt::Formatter<'_>, ticks: &[usize]) -> fmt::Re
 
 /// Draws arcs over all `steps`, which must be in ascending order. The arcs are one circle with a
 /// dashed line, which needs few bytes and no trigonometric functions.
-fn draw(f: &mut fmt::Formatter<'_>, steps: &[usize], radius: f64, width: f64) -> fmt::Result {
+fn draw(f: &mut String, steps: &[usize], radius: f64, width: f64) -> fmt::Result {
     // The circumference equals the number of steps. The image scales the circle to its real size.
     const RADIUS: f64 = STEPS as f64 / TAU;
     let scale = radius / RADIUS;

@@ -4,7 +4,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
-use core::fmt;
+use core::fmt::{self, Write};
 
 use super::names::{Entry, Names, blocks, others, percent};
 use super::svg::{self, LETTER, LINE};
@@ -76,7 +76,7 @@ impl Flows {
 
     /// Draws the sources on the left and the targets on the right. The height of a band between
     /// them is the amount that is copied.
-    pub(super) fn draw(&self, names: &Names, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    pub(super) fn draw(&self, names: &Names, f: &mut String) -> fmt::Result {
         let whole = self.whole();
         let scale = TALL / whole;
         let all: BTreeSet<&Entry> = self.sources.keys().chain(self.targets.keys()).collect();
@@ -157,7 +157,7 @@ fn tops(shares: &BTreeMap<Entry, f64>, scale: f64) -> BTreeMap<Entry, f64> {
 }
 
 /// Draws a band between two heights on the left and on the right.
-fn band(f: &mut fmt::Formatter<'_>, [left, right]: [f64; 2], height: f64) -> fmt::Result {
+fn band(f: &mut String, [left, right]: [f64; 2], height: f64) -> fmt::Result {
     let middle = WIDE / 2.0;
     let [low_left, low_right] = [left, right].map(|top| top + height);
     write!(

@@ -6,7 +6,7 @@ mod names;
 mod shares;
 mod svg;
 
-use alloc::string::{String, ToString};
+use alloc::string::String;
 use core::fmt;
 
 use crate::layout::Layout;
@@ -102,19 +102,13 @@ impl Diagram {
     /// Returns the diagram as a self-contained SVG image without scripts. It supports light and
     /// dark mode, and highlights the element under the pointer.
     pub fn to_svg(&self) -> String {
-        Svg(self).to_string()
-    }
-}
-
-/// A diagram that is displayed as a picture.
-struct Svg<'a>(&'a Diagram);
-
-impl fmt::Display for Svg<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.0.subject {
-            Subject::Shares(shares) => shares.draw(&self.0.names, f),
-            Subject::Flows(flows) => flows.draw(&self.0.names, f),
-        }
+        let mut svg = String::new();
+        let drawn = match &self.subject {
+            Subject::Shares(shares) => shares.draw(&self.names, &mut svg),
+            Subject::Flows(flows) => flows.draw(&self.names, &mut svg),
+        };
+        drawn.expect("writing to a string cannot fail");
+        svg
     }
 }
 

@@ -4,7 +4,7 @@ use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
-use core::fmt;
+use core::fmt::{self, Write};
 
 use super::circle::{self, Copy};
 use super::names::{Entry, Names, blocks, others, percent};
@@ -144,7 +144,7 @@ impl Shares {
     }
 
     /// Draws the circle around the origin, and the list on its right.
-    pub(super) fn draw(&self, names: &Names, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    pub(super) fn draw(&self, names: &Names, f: &mut String) -> fmt::Result {
         let list = List::new(self.width(names), self.most());
         let top = LINE * self.shares.len() as f64 / -2.0;
         let height = f64::max(circle::EDGE, LINE - top);
@@ -201,14 +201,7 @@ impl List {
         }
     }
 
-    fn draw(
-        &self,
-        f: &mut fmt::Formatter<'_>,
-        y: f64,
-        colour: &str,
-        name: &str,
-        share: &Share,
-    ) -> fmt::Result {
+    fn draw(&self, f: &mut String, y: f64, colour: &str, name: &str, share: &Share) -> fmt::Result {
         let [real, fair] = [share.real, share.fair].map(|share| percent(share, self.most));
         svg::text(f, "start", [self.name, y], name)?;
         svg::text(f, "end", [self.real, y], &real)?;

@@ -1,7 +1,7 @@
 //! The elements of SVG images.
 
 use alloc::string::String;
-use core::fmt;
+use core::fmt::{self, Write};
 
 use super::names::Entry;
 
@@ -38,12 +38,7 @@ const STYLE: &str = "\
 
 /// Starts an image. The origin has the given distances from the left and from the top, and is in
 /// the middle of the height.
-pub(super) fn open(
-    f: &mut fmt::Formatter<'_>,
-    title: &str,
-    [left, top]: [f64; 2],
-    width: f64,
-) -> fmt::Result {
+pub(super) fn open(f: &mut String, title: &str, [left, top]: [f64; 2], width: f64) -> fmt::Result {
     let height = 2.0 * top;
     writeln!(
         f,
@@ -56,16 +51,16 @@ pub(super) fn open(
 }
 
 /// Ends an image.
-pub(super) fn close(f: &mut fmt::Formatter<'_>) -> fmt::Result {
+pub(super) fn close(f: &mut String) -> fmt::Result {
     f.write_str("</svg>\n")
 }
 
 /// Draws a group of elements that is highlighted and shows its title when the pointer is on it.
 pub(super) fn part(
-    f: &mut fmt::Formatter<'_>,
+    f: &mut String,
     colour: &str,
     title: &str,
-    draw: impl FnOnce(&mut fmt::Formatter<'_>) -> fmt::Result,
+    draw: impl FnOnce(&mut String) -> fmt::Result,
 ) -> fmt::Result {
     write!(f, r#"<g class="part" color="{colour}">"#)?;
     write!(f, "<title>{}</title>", escape(title))?;
@@ -83,12 +78,7 @@ pub(super) fn colour(entry: Entry, index: usize) -> &'static str {
 
 /// Writes a text. The class determines whether its start, middle or end is at `x`. Its vertical
 /// middle is at `y`.
-pub(super) fn text(
-    f: &mut fmt::Formatter<'_>,
-    class: &str,
-    [x, y]: [f64; 2],
-    text: &str,
-) -> fmt::Result {
+pub(super) fn text(f: &mut String, class: &str, [x, y]: [f64; 2], text: &str) -> fmt::Result {
     write!(
         f,
         r#"<text class="{class}" x="{x:.1}" y="{y:.1}" dy=".35em">"#
@@ -98,7 +88,7 @@ pub(super) fn text(
 
 /// Draws a bar from its upper left corner.
 pub(super) fn bar(
-    f: &mut fmt::Formatter<'_>,
+    f: &mut String,
     colour: &str,
     [x, y]: [f64; 2],
     [width, height]: [f64; 2],
@@ -110,7 +100,7 @@ pub(super) fn bar(
 }
 
 /// Draws a mark across a bar.
-pub(super) fn mark(f: &mut fmt::Formatter<'_>, [x, y]: [f64; 2]) -> fmt::Result {
+pub(super) fn mark(f: &mut String, [x, y]: [f64; 2]) -> fmt::Result {
     write!(f, r#"<path class="mark" d="M{x:.1} {:.1}v16"/>"#, y - 8.0)
 }
 

@@ -249,9 +249,7 @@ impl<S: Span> ShardMap<S> {
 
     fn merge(&mut self, span: S, since: u64, next: u64) -> Result<bool, Rejected> {
         let routes = self.routes.overlapping(&span);
-        let Some(first) = routes.first() else {
-            return Err(Rejected::Apart);
-        };
+        let first = routes.first().ok_or(Rejected::Apart)?;
         let can_merge = routes
             .iter()
             .all(|r| r.nodes == first.nodes && !exceeds(r, &span));
@@ -356,8 +354,8 @@ fn decode<S: Span + Decode>(input: &mut Bytes) -> Result<ShardMap<S>, DecodeErro
     let members = Vec::<(u64, Member)>::decode(input)?;
     let routes = Routes::<S>::decode_all(input.split_off(0))?;
 
-    let ascends = |pair: &[(u64, Member)]| pair[0].1.node.id < pair[1].1.node.id;
-    check(members.windows(2).all(ascends), "its members do not ascend")?;
+    let ascend = members.is_sorted_by(|(_, one), (_, next)| one.node.id < next.node.id);
+    check(ascend, "its members do not ascend")?;
     let full = members.len() > MAX_NODES || routes.iter().len() > MAX_SHARDS;
     check(!full, "it is larger than a map can be")?;
     let changes = members.iter().map(|(changed, _)| *changed);

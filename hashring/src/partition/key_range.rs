@@ -24,8 +24,8 @@ use crate::span::Span;
 #[cfg_attr(feature = "serde", serde(try_from = "(Bytes, Option<Bytes>)"))]
 #[cfg_attr(feature = "serde", serde(into = "(Bytes, Option<Bytes>)"))]
 pub struct KeyRange {
-    start: Bytes,
-    end: Option<Bytes>,
+    pub(crate) start: Bytes,
+    pub(crate) end: Option<Bytes>,
 }
 
 impl KeyRange {

@@ -11,7 +11,7 @@ use synod_hashring::KeyHash;
 use crate::entry::{Entry, Key, Sibling};
 use crate::error::{Exceeded, Limit};
 use crate::token::Token;
-use crate::vector::{Actor, Dot, Vector};
+use crate::vector::{Actor, Dot};
 use crate::versions::Seen;
 
 /// Writes and reads a type as text. The tag names the type and the version of its format.
@@ -63,19 +63,6 @@ synod_core::codec! {
 /// for as long as the value.
 pub(crate) fn copied(input: &mut Bytes) -> Result<Bytes, DecodeError> {
     Ok(Bytes::copy_from_slice(&Bytes::decode(input)?))
-}
-
-impl Encode for Vector {
-    fn encode(&self, out: &mut BytesMut) {
-        self.dots().encode(out);
-    }
-}
-
-impl Decode for Vector {
-    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        let vector = Self::from_sorted(Vec::decode(input)?);
-        vector.ok_or_else(|| invalid("a version vector", "its actors must ascend"))
-    }
 }
 
 impl Encode for Key {

@@ -29,12 +29,6 @@ impl Actor {
 }
 
 impl Vector {
-    /// Returns `None` unless the actors ascend and no counter is 0.
-    pub(crate) fn from_sorted(dots: Vec<Dot>) -> Option<Self> {
-        let ascends = dots.is_sorted_by(|one, next| one.actor < next.actor);
-        (ascends && dots.iter().all(|dot| dot.counter > 0)).then_some(Self(dots))
-    }
-
     /// Returns about as many bytes as the vector takes in a message.
     pub(crate) const fn bytes(&self) -> usize {
         16 * self.0.len() + 4
@@ -137,4 +131,11 @@ impl FromIterator<Dot> for Vector {
         dots.dedup_by_key(|dot| dot.actor);
         Self(dots)
     }
+}
+
+// The decoder of a dot refuses the counter 0.
+synod_core::codec! {
+    struct Vector: "a version vector" (dots),
+        require |vector| vector.0.is_sorted_by(|one, next| one.actor < next.actor)
+            => "its actors must ascend";
 }
