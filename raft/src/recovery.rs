@@ -16,12 +16,8 @@ impl Recoverable for Raft {
             ..HardState::default()
         };
         let stamp = state.term.stamp();
-        Genesis::new(
-            &config.replica.clone(),
-            &state,
-            LogPosition { stamp, index },
-            origin,
-        )
+        let position = LogPosition { stamp, index };
+        Genesis::new(&config.replica, &state, position, origin)
     }
 
     /// Ranks logs by their last entry, as an election does (Raft §5.4.1).

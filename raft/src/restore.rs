@@ -56,23 +56,13 @@ impl Raft {
             let replica = &mut node.replica;
             synod_core::replication::planted::deliver_twice(&mut replica.pipeline, &replica.log);
         }
-        let follower = Follower::new(&node, 0);
-        let mut raft = Self {
-            node,
-            role: Role::Follower(follower),
-        };
-        raft.expire_if_alone();
-        Ok(raft)
-    }
-
-    /// Lets the only voter of a cluster start an election at once, because it has no leader to wait for.
-    fn expire_if_alone(&mut self) {
-        let alone = self.node.membership().voters() == [self.node.replica.id()];
-        if let Role::Follower(follower) = &mut self.role
-            && alone
-        {
-            follower.deadline = self.node.replica.now;
+        let mut follower = Follower::new(&node, 0);
+        if node.membership().voters() == [node.replica.id()] {
+            // The only voter starts an election at once, because it has no leader to wait for.
+            follower.deadline = node.replica.now;
         }
+        let role = Role::Follower(follower);
+        Ok(Self { node, role })
     }
 }
 

@@ -86,7 +86,7 @@ impl Leader {
             has_accepted: false,
             has_entered: false,
             learners: Learners::new(node, joins),
-            proposals: Proposals::new(),
+            proposals: Proposals::default(),
             reads: ReadRounds::default(),
             since: now,
             next_heartbeat: now + node.config.timing.heartbeat,
@@ -391,9 +391,8 @@ impl Leader {
             return Err("it votes no more");
         }
         if self.proposals.needs_epoch(node) {
-            return self.begin_next_epoch(node);
-        }
-        if let Some(transfer) = &mut self.transfer {
+            self.begin_next_epoch(node);
+        } else if let Some(transfer) = &mut self.transfer {
             transfer.advance(node, &self.learners);
         }
         Ok(())

@@ -19,12 +19,8 @@ impl Recoverable for Zab {
         };
         // The snapshot counts as the only entry of the epoch, because the counter of a zxid has 32 bits.
         let stamp = epoch.stamp(index.previous());
-        Genesis::new(
-            &config.replica.clone(),
-            &state,
-            LogPosition { stamp, index },
-            origin,
-        )
+        let position = LogPosition { stamp, index };
+        Genesis::new(&config.replica, &state, position, origin)
     }
 
     /// Ranks histories as discovery does: by the current epoch, then by the last zxid.

@@ -153,7 +153,7 @@ impl Zab {
         self.refuse_joins(others);
         let mut leader = Leader::new(&self.node, joins);
         leader.predecessor = predecessor;
-        let stays = leader.discover(&mut self.node);
+        leader.discover(&mut self.node);
         self.role = Role::Leading(leader);
         if predecessor.is_some() {
             // Accepts after a write: with a hung disk this node would depose the leader and never open its epoch.
@@ -165,7 +165,6 @@ impl Zab {
         } else {
             self.announce_leadership();
         }
-        self.look_unless(stays);
     }
 
     /// Follows `leader`. `elected` is the round of the election if the leader may not know the result yet.

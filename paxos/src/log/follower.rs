@@ -13,7 +13,7 @@ use super::window::Window;
 use super::{Epoch, SlotSet};
 
 /// A node that follows a leader, or waits for one.
-#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub(crate) struct Follower {
     /// The latest round of the leader that this node has seen.
     round: Round,
@@ -39,15 +39,10 @@ impl Follower {
     /// Returns the follower of a new leader, or of none. It continues the requests of `before`.
     pub(crate) fn after(before: Option<&Self>) -> Self {
         Self {
-            round: Round(0),
-            ack: false,
-            asked: false,
-            chosen: LogIndex::START,
-            pushed: LogIndex::START,
             fetching: before.map_or_else(Window::default, |before| before.fetching.clone()),
             waits: before.is_some_and(|before| before.waits),
             later: before.and_then(|before| before.later),
-            stalled: None,
+            ..Self::default()
         }
     }
 

@@ -75,10 +75,8 @@ impl Membership {
         learners: Vec<NodeId>,
     ) -> Result<Self, ConfigError> {
         let mut membership = Self {
-            epoch: Epoch(0),
             phases: Some(phases),
-            learners: Vec::new(),
-            storages: Vec::new(),
+            ..Self::unknown()
         };
         for node in learners {
             if membership.contains(node) {
@@ -157,11 +155,6 @@ impl Membership {
         position.ok().map(|position| self.storages[position].1)
     }
 
-    /// Returns the storages with which voters vote, as far as they were known when the nodes became voters.
-    pub(crate) fn storages(&self) -> &[(NodeId, StorageId)] {
-        &self.storages
-    }
-
     /// Returns the configuration after `change`. `storages` are the known storages of new voters.
     pub(crate) fn after(
         &self,
@@ -210,8 +203,9 @@ impl Members for Membership {
         self.learners()
     }
 
+    /// Returns the storages with which voters vote, as far as they were known when the nodes became voters.
     fn storages(&self) -> &[(NodeId, StorageId)] {
-        self.storages()
+        &self.storages
     }
 }
 

@@ -280,13 +280,7 @@ impl Candidate {
         {
             let known = self.acceptors[position].known(node.chosen());
             let through = runs.last().map_or(known, Entries::last);
-            let range = SlotRange {
-                after: known,
-                through,
-                runs: runs.clone(),
-                chosen: node.chosen(),
-                last: node.replica.log.sealed(),
-            };
+            let range = fetch::answer(node, known, through, runs.clone());
             self.add_votes(node, position, &range);
             self.read_own(node);
         }

@@ -16,19 +16,13 @@ impl Recoverable for MultiPaxos {
     fn genesis(config: &Config, index: LogIndex, origin: &[u8]) -> Genesis {
         let proposer = config.replica.founding.voters().first().copied();
         let promised = Ballot::START.next_classic(proposer.unwrap_or_default());
-        let (state, stamp) = (
-            HardState {
-                promised,
-                chosen: index,
-            },
-            promised.stamp(),
-        );
-        Genesis::new(
-            &config.replica.clone(),
-            &state,
-            LogPosition { stamp, index },
-            origin,
-        )
+        let state = HardState {
+            promised,
+            chosen: index,
+        };
+        let stamp = promised.stamp();
+        let position = LogPosition { stamp, index };
+        Genesis::new(&config.replica, &state, position, origin)
     }
 
     /// Ranks logs by their latest ballot before the first gap, then by the last slot that is chosen or has that ballot.

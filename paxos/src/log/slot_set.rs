@@ -8,7 +8,7 @@ use synod_core::LogIndex;
 #[doc(hidden)]
 #[derive(PartialEq, Eq, Hash, Debug, Default)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
-#[cfg_attr(feature = "serde", serde(try_from = "Plain", into = "Plain"))]
+#[cfg_attr(feature = "serde", serde(try_from = "Plain", rename = "Plain"))]
 pub struct SlotSet {
     through: LogIndex,
     /// The first and last slot of each run, ascending. There is a gap between any two runs, and before the first one.
@@ -172,22 +172,12 @@ synod_core::codec! {
         require Self::is_in_order => "has runs that are not apart and in order";
 }
 
-/// The serialised form of a [`SlotSet`].
+/// A deserialised [`SlotSet`] before its check. Both have the same name in serialised data.
 #[cfg(feature = "serde")]
-#[derive(serde::Serialize, serde::Deserialize)]
+#[derive(serde::Deserialize)]
 struct Plain {
     through: LogIndex,
     beyond: Vec<(LogIndex, LogIndex)>,
-}
-
-#[cfg(feature = "serde")]
-impl From<SlotSet> for Plain {
-    fn from(slots: SlotSet) -> Self {
-        Self {
-            through: slots.through,
-            beyond: slots.beyond,
-        }
-    }
 }
 
 #[cfg(feature = "serde")]

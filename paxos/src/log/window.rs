@@ -132,10 +132,8 @@ impl Window {
 
     /// Gives up late requests.
     pub(crate) fn expire(&mut self, now: Instant) {
-        let late = self.asked.iter().filter(|asked| asked.until <= now);
-        let late: Vec<NodeId> = late.map(|asked| asked.from).collect();
-        self.asked.retain(|asked| asked.until > now);
-        self.passed_over.extend(late);
+        let late = self.asked.extract_if(.., |asked| asked.until <= now);
+        self.passed_over.extend(late.map(|asked| asked.from));
     }
 
     /// Forgets the requests to a peer whose link has changed: no answer will arrive.

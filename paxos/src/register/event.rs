@@ -164,16 +164,6 @@ pub enum Event {
     Stopped(FailStop),
 }
 
-impl Event {
-    pub(super) const fn stop_cause(&self) -> Option<&dyn core::error::Error> {
-        if let Self::Stopped(why) = self {
-            Some(why)
-        } else {
-            None
-        }
-    }
-}
-
 /// The reason why a change or a step had no effect.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]

@@ -329,9 +329,9 @@ impl CasPaxos {
         let node = &mut self.node;
         match finished {
             Finished::Empty(key) => self.purges.enqueue(node, key),
-            Finished::Buried {
-                proposal, accepted, ..
-            } => self.purges.buried(node, *proposal, accepted),
+            Finished::Buried { proposal, accepted } => {
+                self.purges.buried(node, *proposal, accepted);
+            }
             Finished::NotBuried { key, again } => self.purges.not_buried(node, key, again),
             Finished::Rewritten(key) => {
                 if let Some(rescan) = &mut self.rescan {
@@ -467,12 +467,7 @@ impl Machine for CasPaxos {
         self.settle();
     }
 
-    fn loaded(&mut self, _: Instant, _: LoadId, answer: Option<Infallible>) {
-        match answer {
-            None => {}
-            Some(never) => match never {},
-        }
-    }
+    fn loaded(&mut self, _: Instant, _: LoadId, _: Option<Infallible>) {}
 
     fn poll(&mut self) -> Option<Output<Message, Record, Event, Infallible>> {
         if self.node.stopped && !self.node.outbox.has_ready() {
@@ -484,7 +479,10 @@ impl Machine for CasPaxos {
     }
 
     fn stop_cause(event: &Event) -> Option<&dyn core::error::Error> {
-        event.stop_cause()
+        match event {
+            Event::Stopped(why) => Some(why),
+            _ => None,
+        }
     }
 
     fn deadline(&self) -> Option<Wake> {

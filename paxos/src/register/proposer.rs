@@ -41,7 +41,6 @@ pub(crate) enum Finished {
     Empty(Key),
     /// A quorum has accepted the tombstone in this ballot.
     Buried {
-        key: Key,
         proposal: Box<Accept>,
         accepted: NodeSet,
     },
@@ -58,9 +57,9 @@ pub(crate) enum Finished {
 }
 
 impl Proposer {
-    pub(crate) const fn new(caches: usize) -> Self {
+    pub(crate) fn new(caches: usize) -> Self {
         Self {
-            slots: Slots::new(),
+            slots: Slots::default(),
             caches: Caches::new(caches),
             finished: VecDeque::new(),
         }
@@ -103,23 +102,19 @@ impl Proposer {
         };
         let plan = job.plan(node, &cache.state);
         let ready = cache.is_prepared(&configuration);
-        let round = |stage| Round {
+        let round = || Round {
             job: job.clone(),
             ballot: cache.next,
-            stage,
+            stage: Stage::Backoff,
             conflicts,
             due: Instant::NEVER,
         };
         match plan {
-            Plan::Propose(value) if ready => {
-                let round = round(Stage::Backoff);
-                self.propose(node, key, round, &cache.state, value);
-            }
+            Plan::Propose(value) if ready => self.propose(node, key, round(), &cache.state, value),
             Plan::Keep(Telling::Buried) if ready => {
-                let round = round(Stage::Backoff);
-                self.accept(node, key, round, cache.state, Telling::Buried);
+                self.accept(node, key, round(), cache.state, Telling::Buried);
             }
-            Plan::Ask if ready => self.ask(node, key, round(Stage::Backoff), cache.state),
+            Plan::Ask if ready => self.ask(node, key, round(), cache.state),
             // Confirm an unchanged content by phase 1 of the cached ballot. That is one round trip,
             // keeps the cache valid, and writes nothing on acceptors that have promised the ballot.
             Plan::Propose(_) | Plan::Ask | Plan::Keep(_) | Plan::GiveUp | Plan::Nothing => {
@@ -218,7 +213,7 @@ impl Proposer {
                 self.accept(node, key, round, base, Telling::Buried);
             }
             Plan::Keep(telling) if is_chosen => {
-                self.finish(node, key, round.job, telling, Some((base, cache)));
+                self.finish(node, key, round.job, telling, cache);
             }
             Plan::Keep(telling) => self.accept(node, key, round, base, telling),
             Plan::Propose(value) => self.propose(node, key, round, &base, value),
@@ -238,7 +233,7 @@ impl Proposer {
         }
     }
 
-    fn ask(&mut self, node: &mut Node, key: Key, round: Round, base: State) {
+    fn ask(&mut self, node: &mut Node, key: Key, mut round: Round, base: State) {
         if let Some(ticket) = round.job.ticket() {
             node.tell(Event::Ask {
                 ticket,
@@ -246,16 +241,9 @@ impl Proposer {
                 current: base.seen(),
             });
         }
-        let stage = Stage::Asking { base };
-        let due = Instant::NEVER;
-        self.slots.keep(
-            key,
-            Round {
-                stage,
-                due,
-                ..round
-            },
-        );
+        round.stage = Stage::Asking { base };
+        round.due = Instant::NEVER;
+        self.slots.keep(key, round);
     }
 
     /// Handles the application's answer to the open question of a register.
@@ -345,39 +333,26 @@ impl Proposer {
             promised: accepted,
         };
         let is_data = key != Key::Configuration;
-        match (
-            &round.job.purpose,
-            is_data && proposal.state.value.is_none(),
-        ) {
-            (Purpose::Bury, _) => self.finished.push_back(Finished::Buried {
-                key: key.clone(),
+        if round.job.purpose == Purpose::Bury {
+            self.finished.push_back(Finished::Buried {
                 proposal: Box::new(message),
                 accepted,
-            }),
-            (_, true) => self.finished.push_back(Finished::Empty(key.clone())),
-            (_, false) => {}
+            });
+        } else if is_data && proposal.state.value.is_none() {
+            self.finished.push_back(Finished::Empty(key.clone()));
         }
-        let state = proposal.state;
-        self.finish(node, key, round.job, proposal.telling, Some((state, cache)));
+        self.finish(node, key, round.job, proposal.telling, cache);
     }
 
     // Results.
 
-    /// Reports the result of a job after `settled` was chosen.
-    fn finish(
-        &mut self,
-        node: &mut Node,
-        key: Key,
-        job: Job,
-        telling: Telling,
-        settled: Option<(State, Cache)>,
-    ) {
-        if let Some((state, cache)) = settled {
-            if key == Key::Configuration {
-                self.finished.push_back(Finished::Configured(state));
-            }
-            self.caches.put(key.clone(), cache);
+    /// Reports the result of a job after the content in `cache` was chosen.
+    fn finish(&mut self, node: &mut Node, key: Key, job: Job, telling: Telling, cache: Cache) {
+        if key == Key::Configuration {
+            self.finished
+                .push_back(Finished::Configured(cache.state.clone()));
         }
+        self.caches.put(key.clone(), cache);
         match (telling, job.ticket()) {
             (Telling::Done(made, current), Some(ticket)) => node.tell(Event::Done {
                 ticket,

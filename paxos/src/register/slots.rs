@@ -13,7 +13,7 @@ use crate::register::round::{Round, Stage};
 
 /// The jobs of all registers. The proposer takes a round out to work on it, and then either
 /// [keeps](Self::keep) the round or [closes](Self::close) its job.
-#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub(super) struct Slots {
     slots: BTreeMap<Key, Slot>,
     /// The number of the application's changes in progress.
@@ -30,14 +30,6 @@ struct Slot {
 }
 
 impl Slots {
-    pub(super) const fn new() -> Self {
-        Self {
-            slots: BTreeMap::new(),
-            changes: 0,
-            due: None,
-        }
-    }
-
     /// Returns the number of the application's changes in progress.
     pub(super) const fn changes(&self) -> usize {
         self.changes
@@ -99,10 +91,7 @@ impl Slots {
     /// Removes and returns the round in progress with this ballot.
     pub(super) fn round_of(&mut self, key: &Key, ballot: Ballot) -> Option<Round> {
         let slot = self.slots.get_mut(key)?;
-        if slot.round.as_ref()?.ballot != ballot {
-            return None;
-        }
-        slot.round.take()
+        slot.round.take_if(|round| round.ballot == ballot)
     }
 
     pub(super) fn keep(&mut self, key: Key, round: Round) {
@@ -122,10 +111,7 @@ impl Slots {
 
     pub(super) fn wake_by(&mut self, at: Option<Instant>) {
         let at = at.filter(|at| *at < Instant::NEVER);
-        self.due = match (self.due, at) {
-            (Some(due), Some(at)) => Some(due.min(at)),
-            (due, at) => due.or(at),
-        };
+        self.due = self.due.into_iter().chain(at).min();
     }
 
     /// Returns all registers if a timer may be due, and clears the deadline. The caller sets it

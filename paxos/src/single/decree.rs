@@ -320,12 +320,9 @@ impl Machine for Decree {
         self.settle();
     }
 
-    fn loaded(&mut self, _: Instant, _: LoadId, answer: Option<Infallible>) {
-        match answer {
-            Some(never) => match never {},
-            // This machine requests no loads.
-            None => self.node.drop_message(),
-        }
+    fn loaded(&mut self, _: Instant, _: LoadId, _: Option<Infallible>) {
+        // This machine requests no loads.
+        self.node.drop_message();
     }
 
     fn poll(&mut self) -> Option<Output<Message, Record, Event, Infallible>> {

@@ -33,32 +33,31 @@ impl Leader {
         match self.epoch {
             None => self.discover(node),
             // The node could never follow this leader. The next leader will choose a later epoch.
-            Some(epoch) if join.accepted > epoch => Err("a node has accepted a later epoch"),
-            Some(epoch) => {
-                propose_epoch(node, id, session, epoch, None);
-                Ok(())
+            Some(epoch) if join.accepted > epoch => {
+                return Err("a node has accepted a later epoch");
             }
+            Some(epoch) => propose_epoch(node, id, session, epoch, None),
         }
+        Ok(())
     }
 
     /// Proposes an epoch once a quorum has named the epochs that it has accepted. The new epoch is greater than all of
     /// them, so no leader of an earlier epoch gets a quorum again. Starts the synchronisation once a quorum has
     /// accepted the new epoch.
-    pub(crate) fn discover(&mut self, node: &mut Node) -> Stays {
+    pub(crate) fn discover(&mut self, node: &mut Node) {
         if self.phase != Phase::Discovery {
-            return Ok(());
+            return;
         }
         let Some(epoch) = self.epoch else {
             if self.learners.elect(node, |_| true, true) {
                 self.choose_epoch(node);
             }
-            return Ok(());
+            return;
         };
         let promised = |learner: &Learner| learner.promised;
         if self.learners.elect(node, promised, self.has_accepted) {
             self.enter_epoch(node, epoch);
         }
-        Ok(())
     }
 
     fn choose_epoch(&mut self, node: &mut Node) {
@@ -83,12 +82,11 @@ impl Leader {
     }
 
     /// Counts the leader's own acceptance of the epoch: it is durable.
-    pub(crate) fn on_accepted(&mut self, node: &mut Node, epoch: Epoch) -> Stays {
+    pub(crate) fn on_accepted(&mut self, node: &mut Node, epoch: Epoch) {
         if self.epoch == Some(epoch) {
             self.has_accepted = true;
-            return self.discover(node);
+            self.discover(node);
         }
-        Ok(())
     }
 
     /// Counts a learner that has accepted the epoch, and compares its history with the leader's.
@@ -143,7 +141,7 @@ impl Leader {
         if is_config_committed {
             self.learners.find_slots(node);
         }
-        self.discover(node)?;
+        self.discover(node);
         self.synchronise_learner(node, from);
         // The committed configuration may need fewer acknowledgements.
         self.establish(node);
@@ -152,7 +150,7 @@ impl Leader {
 
     /// Begins another epoch with the same learners, because this one has no numbers left. The learners keep their
     /// sessions, and there is no election.
-    pub(crate) fn begin_next_epoch(&mut self, node: &mut Node) -> Stays {
+    pub(crate) fn begin_next_epoch(&mut self, node: &mut Node) {
         self.reads.refuse_all(node);
         node.replica.pipeline.leader_contact(node.replica.now);
         node.replica.leader = None;
@@ -173,7 +171,7 @@ impl Leader {
         next.voter_change = self.voter_change;
         next.transfer = self.transfer;
         *self = next;
-        self.discover(node)
+        self.discover(node);
     }
 
     /// Resigns if no quorum answers, or none accepts the epoch.

@@ -11,7 +11,7 @@ use crate::node::Node;
 use crate::planted::planted;
 
 /// The proposals of one epoch.
-#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub(crate) struct Proposals {
     /// The stamp of the leader's entries. [`Stamp::START`] until the leader has its epoch.
     pub(crate) stamp: Stamp,
@@ -22,14 +22,6 @@ pub(crate) struct Proposals {
 }
 
 impl Proposals {
-    pub(super) const fn new() -> Self {
-        Self {
-            stamp: Stamp::START,
-            uncommitted: 0,
-            epoch_too_short: false,
-        }
-    }
-
     /// Returns the last index before the epoch.
     pub(super) const fn base(&self) -> LogIndex {
         LogIndex(self.stamp.node)

@@ -11,7 +11,6 @@ use synod_core::replication::{
 use synod_core::{LogIndex, NodeId, Role as Part};
 
 use super::{Role, Zab};
-use crate::follower::Stays;
 use crate::forward::refuse_forwards;
 use crate::leader::on_relinked;
 use crate::learner::Join;
@@ -282,35 +281,25 @@ impl Zab {
         let Role::Leading(leader) = &mut self.role else {
             return node.replica.drop_message();
         };
-        let stays = match content {
-            Content::AckEpoch(history) => leader.on_history(node, from, *history),
+        match content {
+            Content::AckEpoch(history) => {
+                let stays = leader.on_history(node, from, *history);
+                self.look_unless(stays);
+            }
             Content::SnapshotReceived {
                 session,
                 id,
                 offset,
-            } => {
-                leader.on_snapshot_got(node, from, session, (id, offset));
-                Ok(())
-            }
-            Content::AckLeader { session } => {
-                leader.on_ack_leader(node, from, session);
-                Ok(())
-            }
+            } => leader.on_snapshot_got(node, from, session, (id, offset)),
+            Content::AckLeader { session } => leader.on_ack_leader(node, from, session),
             Content::Request {
                 session,
                 first,
                 commands,
-            } => {
-                leader.on_request(node, from, session, first, commands);
-                Ok(())
-            }
-            Content::ReadIndex { session, ticket } => {
-                leader.on_read(node, from, session, ticket);
-                Ok(())
-            }
+            } => leader.on_request(node, from, session, first, commands),
+            Content::ReadIndex { session, ticket } => leader.on_read(node, from, session, ticket),
             _ => unreachable!("`on_message` passes messages of learners only"),
-        };
-        self.look_unless(stays);
+        }
     }
 
     /// Handles a message of a leader. Drops it unless it belongs to the current session of this node.
@@ -332,31 +321,20 @@ impl Zab {
             return self.node.replica.drop_message();
         }
         follower.hear(self.node.replica.now);
-        let stays = self.on_session_message(content);
-        self.look_unless(stays);
-    }
-
-    fn on_session_message(&mut self, content: Content) -> Stays {
-        if let Content::NewEpoch { .. } = content
-            && self.node.replica.leader.is_some()
-        {
-            // The leader has begun another epoch, and accepts no requests until a quorum follows it there.
-            self.node.replica.leader = None;
-            self.node.replica.abandon_forwards();
-            self.node
-                .report_role(Part::Candidate, "the leader begins another epoch");
-        }
-        let Role::Following(follower) = &mut self.role else {
-            return Ok(());
-        };
         let node = &mut self.node;
-        match content {
+        let stays = match content {
             Content::NewEpoch {
                 epoch,
                 before,
                 committed,
                 ..
             } => {
+                if node.replica.leader.take().is_some() {
+                    // The leader has begun another epoch, and accepts no requests until a quorum
+                    // follows it there.
+                    node.replica.abandon_forwards();
+                    node.report_role(Part::Candidate, "the leader begins another epoch");
+                }
                 node.learn_commit(committed);
                 follower.on_new_epoch(node, epoch, before)
             }
@@ -379,7 +357,8 @@ impl Zab {
                 Ok(())
             }
             _ => unreachable!("`on_message` passes messages of leaders only"),
-        }
+        };
+        self.look_unless(stays);
     }
 
     // Links and writes.
@@ -421,8 +400,7 @@ impl Zab {
             {
                 stored = Some(index);
             }
-            let stays = self.on_note(note);
-            self.look_unless(stays);
+            self.on_note(note);
         }
         if stored > Some(self.node.replica.pipeline.commit())
             && let Role::Leading(leader) = &mut self.role
@@ -433,7 +411,7 @@ impl Zab {
         self.reset_failures();
     }
 
-    fn on_note(&mut self, note: Note) -> Stays {
+    fn on_note(&mut self, note: Note) {
         let node = &mut self.node;
         match (note, &mut self.role) {
             (Note::Written { stored, ack }, role) => {
@@ -450,14 +428,11 @@ impl Zab {
                 }
             }
             (Note::Installed(index), _) => node.replica.pipeline.installed(index),
-            (Note::Accepted(epoch), Role::Leading(leader)) => {
-                return leader.on_accepted(node, epoch);
-            }
+            (Note::Accepted(epoch), Role::Leading(leader)) => leader.on_accepted(node, epoch),
             (Note::Entered(epoch), Role::Leading(leader)) => leader.on_entered(node, epoch),
             // The role that has left the note is over.
             (Note::Accepted(_) | Note::Entered(_), _) => {}
         }
-        Ok(())
     }
 
     /// Resets the number of failed elections once this node has an established leader or is one.

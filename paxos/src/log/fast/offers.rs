@@ -249,12 +249,8 @@ impl Offers {
     /// Gives up everything up to `index`, which a snapshot covers. The outcome of these proposals is unknown.
     pub(crate) fn abandon_through(&mut self, index: LogIndex, life: u64) -> Vec<Ticket> {
         let mut unknown = self.abandon_placed(index, life);
-        self.won.retain(|number, at| {
-            if *at <= index {
-                unknown.push(Ticket(*number));
-            }
-            *at > index
-        });
+        let covered = self.won.extract_if(.., |_, at| *at <= index);
+        unknown.extend(covered.map(|(number, _)| Ticket(number)));
         unknown
     }
 
@@ -272,14 +268,8 @@ impl Offers {
 
     /// Gives up the commands that a leader has offered for this node and that were not delivered in time.
     pub(crate) fn expire_delegated(&mut self, now: Instant) -> Vec<Ticket> {
-        let mut late = Vec::new();
-        self.delegated.retain(|number, until| {
-            if *until <= now {
-                late.push(Ticket(*number));
-            }
-            *until > now
-        });
-        late
+        let late = self.delegated.extract_if(.., |_, until| *until <= now);
+        late.map(|(number, _)| Ticket(number)).collect()
     }
 
     /// Returns when offers are due to be repeated or given up.

@@ -57,10 +57,7 @@ impl Thrifty {
             }
             set = set | quorum.set([peer.id]);
         }
-        let first = quorum.shrink(set).map(|set| quorum.nodes(set).collect());
-        if first != self.first {
-            self.first = first;
-        }
+        self.first = quorum.shrink(set).map(|set| quorum.nodes(set).collect());
     }
 
     /// Returns the last slot up to `end` that a peer receives now. `due` says that it is to receive all chosen

@@ -23,10 +23,8 @@ pub(super) struct Watch {
 
 impl Watch {
     /// Begins to measure a slot whose first vote has arrived, unless another one is being measured.
-    pub(super) const fn begin_sample(&mut self, at: LogIndex, now: Instant) {
-        if self.sample.is_none() {
-            self.sample = Some((at, now));
-        }
+    pub(super) fn begin_sample(&mut self, at: LogIndex, now: Instant) {
+        self.sample.get_or_insert((at, now));
     }
 
     /// Returns the slot that is measured.
