@@ -6,6 +6,7 @@ use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use futures::FutureExt as _;
 use futures::future::{join_all, select};
 use synod_core::NodeId;
 
@@ -262,9 +263,11 @@ impl Nodes {
 
     fn take_idle(&self, node: NodeId) -> Option<Connection> {
         let epoch = self.dialler.directory().epoch;
-        lock(&self.idle)
-            .remove(&node)
-            .filter(|it| it.epoch == epoch)
+        let mut idle = lock(&self.idle);
+        let connection = idle.remove(&node);
+        // A replaced node is never asked again, so its closed connection would stay.
+        idle.retain(|_, it| it.framed.receive::<Response>().now_or_never().is_none());
+        connection.filter(|it| it.epoch == epoch)
     }
 
     fn address(&self, node: NodeId) -> Option<String> {

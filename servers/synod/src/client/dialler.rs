@@ -161,6 +161,8 @@ impl Dialler {
         let in_use = Arc::new(());
         if let Some(contact) = directory.contacts.get_mut(address) {
             contact.in_use = Arc::downgrade(&in_use);
+            // A probe may have ended during the greeting above.
+            contact.spare = None;
         }
         Ok(Connection {
             framed,

@@ -128,8 +128,11 @@ impl Directory {
         contact.failure = outcome.err().map(copy);
         // An open connection still works if the name server is down, or the server is full.
         if outcome.is_ok() || contact.in_use.strong_count() == 0 {
-            let earlier = contact.answer.as_ref().map(|it| (it.node, &it.cluster));
-            if earlier != outcome.ok().map(|it| (it.node, &it.cluster)) {
+            // A node that has only learned its cluster's key is still the same server.
+            let answers = contact.answer.as_ref().zip(outcome.ok());
+            let is_same = answers
+                .is_some_and(|(old, new)| old.node == new.node && new.cluster.admits(&old.cluster));
+            if !is_same {
                 contact.spare = None;
                 contact.has_evicted = false;
                 contact.in_use = Weak::new();
@@ -169,6 +172,7 @@ impl Directory {
         self.routes = routes;
         let is_missing = |node: &NodeId| !self.routes.contains_key(node);
         self.lacks_route = self.announced.keys().any(is_missing)
+            || self.is_fixed && self.failures().next().is_some()
             || !self.has_only_rosters() && self.numbered().any(|(node, _)| is_missing(&node));
     }
 

@@ -29,6 +29,10 @@ const ASKING: RangeInclusive<u32> = 1..=16;
 /// The pause between two questions to one node.
 const PAUSE: Duration = Duration::from_millis(40);
 
+/// How long the connections for these questions stay open after a silence. A leader under load is
+/// silent again and again, and new connections would cost handshakes each time.
+const LINGER: Duration = Duration::from_secs(5);
+
 /// The watch of one connection over the leadership of its node.
 pub(super) struct Failover<'a> {
     dialler: &'a Arc<Dialler>,
@@ -37,10 +41,12 @@ pub(super) struct Failover<'a> {
     progress: Option<u64>,
     silent_periods: u32,
     /// One future for each other node, which ends when that node leads. They are polled only during
-    /// a silence, and keep their connections for the next one.
+    /// a silence.
     others: FuturesUnordered<BoxFuture<'a, NodeId>>,
     /// The version of the routes to these nodes.
     version: Option<u64>,
+    /// The timer that closes their connections, between two silences.
+    linger: Option<BoxFuture<'a, ()>>,
 }
 
 impl<'a> Failover<'a> {
@@ -53,6 +59,7 @@ impl<'a> Failover<'a> {
             silent_periods: 0,
             others: FuturesUnordered::new(),
             version: None,
+            linger: None,
         }
     }
 
@@ -64,15 +71,29 @@ impl<'a> Failover<'a> {
         }
         self.silent_periods += u32::from(self.watchdog.is_below(cx, progress, 1));
         if !ASKING.contains(&self.silent_periods) {
+            self.close_unused(cx);
             return Ok(());
         }
 
+        self.linger = None;
         self.follow_routes();
         let Poll::Ready(Some(leader)) = self.others.poll_next_unpin(cx) else {
             return Ok(());
         };
         let why = format!("it is silent, and node {} leads now", leader.0);
         Err(io::Error::new(io::ErrorKind::TimedOut, why))
+    }
+
+    fn close_unused(&mut self, cx: &mut Context<'_>) {
+        if self.others.is_empty() {
+            return;
+        }
+        let start = || self.dialler.runtime.sleep(LINGER).boxed();
+        let linger = self.linger.get_or_insert_with(start);
+        if linger.poll_unpin(cx).is_ready() {
+            self.others.clear();
+            self.version = None;
+        }
     }
 
     fn follow_routes(&mut self) {

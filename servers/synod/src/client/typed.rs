@@ -57,8 +57,8 @@ use crate::feed::{Applied, FeedError, typed as typed_feed};
 /// during this wait, its outcome is unknown.
 ///
 /// If the leader is silent for 125 to 250 ms, the client asks the other nodes whether they lead,
-/// and moves to a new leader at once. It keeps a second connection to each node for these
-/// questions.
+/// and moves to a new leader at once. For these questions it opens a second connection to each of
+/// those nodes, which it closes 5 s after the last silence.
 pub struct Client<S> {
     pub(super) raw: RawClient,
     state: PhantomData<fn() -> S>,

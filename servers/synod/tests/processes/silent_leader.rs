@@ -89,3 +89,38 @@ async fn a_client_leaves_a_silent_leader_only_if_another_node_leads() {
     let is_left = eventually(async || proxy.is_left.load(SeqCst));
     timeout(Duration::from_secs(10), is_left).await.unwrap();
 }
+
+#[tokio::test]
+async fn an_idle_client_closes_the_connections_that_a_silence_has_opened() {
+    let site = Site::new(3);
+    let servers = site.found(|it| it).await;
+    for server in &servers {
+        server.ready(PATIENCE).await.unwrap();
+    }
+    let proxy = Arc::new(Proxy::default());
+    let mut addresses = Vec::new();
+    for id in 1..=3 {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        addresses.push(format!("{id}={}", listener.local_addr().unwrap()));
+        tokio::spawn(Arc::clone(&proxy).run(listener, site.server(id).into()));
+    }
+    // Each connection holds the proxy.
+    let unconnected = Arc::strong_count(&proxy);
+    let connections = || Arc::strong_count(&proxy) - unconnected;
+    let client = ClientBuilder::new("orders", addresses.join(",")).discover(false);
+    let client = client.build::<Counters>().unwrap().with_timeout(PATIENCE);
+
+    // The client asks the other nodes only once it has found the leader.
+    eventually(async || {
+        client.submit("a".into()).await.unwrap();
+        proxy.is_silent.store(true, SeqCst);
+        let (count, ()) = tokio::join!(client.submit("a".into()), async {
+            sleep(Duration::from_millis(500)).await;
+            proxy.is_silent.store(false, SeqCst);
+        });
+        count.unwrap();
+        connections() > 3
+    })
+    .await;
+    eventually(async || connections() <= 3).await;
+}

@@ -78,3 +78,27 @@ fn a_balancer_moves_a_client_only_after_its_cluster_has_stopped() {
     assert_eq!(greet(&mut directory, "balancer=r p1=-"), "p");
     assert_eq!(greet(&mut directory, "p2=-"), "r");
 }
+
+#[test]
+fn a_client_without_discovery_misses_a_given_node_that_is_down() {
+    let mut directory = Directory::parse("a:1, b:1").unwrap();
+    directory.is_fixed = true;
+    greet(&mut directory, "a=p b=-");
+    assert!(directory.lacks_route);
+    greet(&mut directory, "b=p");
+    assert!(!directory.lacks_route);
+}
+
+#[test]
+fn a_connection_stays_in_use_when_its_node_learns_the_key() {
+    let mut directory = Directory::parse("a:1").unwrap();
+    greet(&mut directory, "a=p");
+    let connection = std::sync::Arc::new(());
+    let contact = directory.contacts.get_mut("a:1").unwrap();
+    contact.answer.as_mut().unwrap().cluster.key = None;
+    contact.in_use = std::sync::Arc::downgrade(&connection);
+    for (step, in_use) in [("a=p", 1), ("a=s", 0)] {
+        greet(&mut directory, step);
+        assert_eq!(directory.contacts["a:1"].in_use.strong_count(), in_use);
+    }
+}
