@@ -130,7 +130,7 @@ pub(crate) async fn verify(target: &Target, timeout: Duration) -> Result<(), Str
 
 fn not_ready(node: NodeId, error: AdminError, names: &Names) -> String {
     let why = match error {
-        AdminError::Refused { why, .. } => names.in_received(&why),
+        AdminError::Refused { why, .. } => why,
         other => errors::admin(other, names),
     };
     format!("node {} is not ready: {why}", names.label(node))

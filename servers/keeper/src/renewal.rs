@@ -81,12 +81,9 @@ fn warn_of_expiry(security: &Security, earlier: &Expiring) -> Expiring {
 fn renew(security: &Security, loaded: Option<Contents>) -> Result<Contents, String> {
     let peers = security.peers.iter().map(|peers| &peers.tls);
     let stores = peers.chain(&security.clients);
-    let ctl = security
-        .ctl
-        .as_ref()
-        .and_then(|ctl| ctl.protection.as_ref());
+    let ctl = security.ctl.iter().flat_map(|ctl| &ctl.protection);
     let files = stores.clone().flat_map(|tls| tls.files());
-    let files = files.chain(ctl.iter().flat_map(|ctl| &ctl.files));
+    let files = files.chain(ctl.clone().flat_map(|ctl| &ctl.files));
     let contents = Vec::from_iter(files.map(|path| small_file::read(path).ok()));
     if loaded.as_ref() != Some(&contents) {
         // A fault in the files of one port must not keep the other ports from their renewal.

@@ -50,7 +50,7 @@ pub trait Durable: Api + Send {
     /// With `None`, the server cannot tell data from a mere schema. It saves any content to the
     /// file `origin-…` in the data directory, in the form that [`restore`](Self::restore) reads,
     /// and runs as usual. The file stays until you delete it. If a peer's snapshot or a repair
-    /// later replaces the content, the node logs a warning.
+    /// later replaces content that the cluster may lack, the node logs a warning.
     ///
     /// If the content is evidently data, the node keeps it and stops with
     /// `FailureKind::ExistingData`. That happens in three cases:

@@ -170,6 +170,10 @@ pub fn printable(text: &str) -> String {
 
 /// Puts names in the place of the ids, `123` or `n123`, in a text that a server has sent or that a
 /// released variant holds.
+///
+/// A new message names its nodes with [`Labels`] instead. This function remains because `synod-ctl`
+/// and `synod-keeper` 0.1.4 import it, and because the evidence of a `FailStop` is the text of a
+/// machine, which knows no names.
 #[must_use]
 pub fn name_nodes(text: &str, labels: &Labels) -> String {
     let is_gap = |c: char| !c.is_ascii_alphanumeric();

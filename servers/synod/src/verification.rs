@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use synod_core::machine::labels::Labels;
 use synod_core::{LogIndex, NodeId};
 
-use crate::failure::{SPARED, name_nodes};
+use crate::failure::SPARED;
 
 /// The reaction of a node whose state differs from that of a majority of the voters. Without such
 /// a majority, all nodes only report the difference.
@@ -118,7 +118,7 @@ impl Verification {
         }
         for (node, why) in &self.not_compared {
             // The text of another node may be printed to a terminal.
-            let why = name_nodes(why, labels).replace(char::is_control, " ");
+            let why = why.replace(char::is_control, " ");
             text += &format!("; {} was not compared: {why}", label(node));
         }
         text

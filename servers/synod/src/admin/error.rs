@@ -105,14 +105,19 @@ impl AdminError {
         match self {
             Self::NotAMember(_) => FailureKind::NotAMember,
             Self::AddressInUse { .. } => FailureKind::AddressInUse,
+            Self::Backup(BackupError::Io { error, .. }) => error.into(),
+            Self::Backup(BackupError::Storage(error)) => FailureKind::of_storage(error),
             // These may hold the text of a server.
-            Self::Refused { .. }
-            | Self::TimedOut(_)
-            | Self::Unreachable { .. }
-            | Self::AllFailed(_)
-            | Self::Backup(_)
-            | Self::Diverged(_)
-            | Self::NotCompared(_) => FailureKind::of_text(&self.to_string()),
+            Self::Refused { why, .. } | Self::TimedOut(why) => FailureKind::of_text(why),
+            Self::Unreachable { error, .. } if error.kind() == io::ErrorKind::Other => {
+                FailureKind::of_text(&error.to_string())
+            }
+            Self::Diverged(it) | Self::NotCompared(it) => FailureKind::of_text(&it.to_string()),
+            Self::AllFailed(errors) => {
+                let mut kinds = errors.iter().map(Self::kind);
+                let known = kinds.find(|it| *it != FailureKind::Other);
+                known.unwrap_or(FailureKind::Other)
+            }
             _ => FailureKind::Other,
         }
     }
@@ -180,5 +185,30 @@ fn list(errors: &[AdminError]) -> String {
 impl fmt::Debug for AdminError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::failure::OUTSIDE;
+
+    #[test]
+    fn local_errors_have_the_kind_of_their_values_and_refusals_that_of_their_text() {
+        let full = AdminError::Backup(BackupError::Io {
+            operation: "write",
+            path: "backup".into(),
+            error: io::ErrorKind::StorageFull.into(),
+        });
+        assert_eq!(full.kind(), FailureKind::DiskFull);
+
+        let unreachable = |kind| AdminError::Unreachable {
+            address: "a:1".into(),
+            error: io::Error::new(kind, OUTSIDE),
+        };
+        let local = unreachable(io::ErrorKind::TimedOut);
+        assert_eq!(local.kind(), FailureKind::Other);
+        let all = AdminError::AllFailed(vec![local, unreachable(io::ErrorKind::Other)]);
+        assert_eq!(all.kind(), FailureKind::NotAMember);
     }
 }

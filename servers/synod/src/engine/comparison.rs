@@ -117,7 +117,8 @@ impl Engine {
         self.check_whole()?;
         // Together with its origin, such a copy could outvote the correct state.
         let origin = self.shared.lock().records.faulty_origin();
-        if let Some(NodeId(origin)) = origin.filter(|it| Some(*it) != self.node) {
+        if let Some(origin) = origin.filter(|it| Some(*it) != self.node) {
+            let origin = self.options.wording.labels().word(origin);
             return Err(format!("it has restored a snapshot of the isolated node {origin}").into());
         }
         // The shared state will own the chunks.

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use synod_core::LogIndex;
 
+use crate::cause::Wording;
 use crate::verification::Divergence;
 
 /// The settings of an engine.
@@ -19,4 +20,6 @@ pub(crate) struct Options {
     pub(crate) divergence: Divergence,
     /// Whether the engine has a thread of its own, on which it can wait for a donor.
     pub(crate) may_block: bool,
+    /// The names of the nodes, only for messages: they may differ between replicas.
+    pub(crate) wording: Wording,
 }

@@ -116,20 +116,13 @@ impl Reporter {
 
     /// Passes on a report of the membership.
     pub(super) fn report(&self, report: Report) {
+        let send = |event: fn(String) -> Event, cause: &Cause| {
+            self.send(&event(self.wording.text(cause)), Some(cause), false);
+        };
         match report {
-            Report::Notice(Cause::Founds) if self.imports => {
-                self.report(Report::Notice(Cause::Imports))
-            }
-            Report::Notice(cause) => self.send(
-                &Event::Notice(self.wording.text(&cause)),
-                Some(&cause),
-                false,
-            ),
-            Report::Warning(cause) => self.send(
-                &Event::Warning(self.wording.text(&cause)),
-                Some(&cause),
-                false,
-            ),
+            Report::Notice(Cause::Founds) if self.imports => send(Event::Notice, &Cause::Imports),
+            Report::Notice(cause) => send(Event::Notice, &cause),
+            Report::Warning(cause) => send(Event::Warning, &cause),
             Report::Waits(cause, failures) => {
                 let text = self.wording.text_with(&cause, &failures);
                 let is_down = |why: &_| matches!(why, Cause::Handshake(HandshakeError::Connect(_)));

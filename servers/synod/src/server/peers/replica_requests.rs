@@ -84,7 +84,8 @@ impl Members<'_> {
                 self.endpoint.label(from)
             )),
             Err(why) => Err(format!(
-                "it is unreachable, or has an earlier release: {why}"
+                "it is unreachable, or has an earlier release: {}",
+                why.with_labels(&self.endpoint.operations.peers.wording.labels())
             )),
         }
     }

@@ -62,6 +62,7 @@ impl Opened {
             app,
             ..
         } = checked;
+        settings.engine.wording = settings.wording.clone();
         let (cluster, options) = (settings.cluster.id, settings.engine.clone());
         let engine = runtime.unblock(move || Engine::new(app, cluster, options));
         let mut engine = engine
