@@ -3,7 +3,7 @@
 //! A request changes only the list. The leader then makes the members follow, and the server of the
 //! client answers once its own log shows that they have.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use synod::core::Instant;
@@ -87,6 +87,10 @@ pub(crate) async fn answer_requests(shared: &Shared, server: &Server) -> ! {
             }
         }
         expect_calls(config, server, &expected);
+        // A server that does not serve may need each address that it knows to find its ensemble.
+        if shared.is_serving() {
+            forget_removed(config, server, &expected);
+        }
         if (survey.has_all_voters() || age >= GRACE) && survey.has_settled(shared, server).await {
             reply(shared, &survey.stored, &mut accepted);
         }
@@ -119,6 +123,18 @@ pub(crate) fn expect_calls(config: &Config, server: &Server, servers: &[(NodeId,
             debug_assert!(listed.is_ok(), "the parser has checked the address");
         }
     }
+}
+
+/// Stops the node from dialling the servers that only an earlier list or a refused request has named.
+fn forget_removed(config: &Config, server: &Server, expected: &[(NodeId, Member)]) {
+    let ids = expected
+        .iter()
+        .map(|(id, _)| id)
+        .chain(config.members.keys());
+    let mut needed = BTreeSet::from_iter(ids.copied().map(name));
+    // A server leaves the list before it leaves the members, and needs its links until then.
+    needed.extend(server.roster().into_iter().filter_map(|node| node.name));
+    server.retain_listed_peers(|name| needed.contains(name));
 }
 
 /// Makes ZooKeeper's checks in its order, and returns the new list.

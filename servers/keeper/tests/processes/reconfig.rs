@@ -361,3 +361,24 @@ fn a_server_without_a_quorum_serves_reads_also_after_a_restart() {
     assert!(matches!(written, Response::SetData(stat) if stat.version == 1));
     until_true(|| ask(ensemble.address(2), "isro") == "rw");
 }
+
+#[test]
+fn the_servers_stop_dialling_a_removed_server() {
+    let ensemble = Ensemble::of_three(DYNAMIC);
+    let peer = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    peer.set_nonblocking(true).unwrap();
+    let calls = || peer.incoming().map_while(Result::ok).count();
+    let line = format!(
+        "server.4={}:1:observer;127.0.0.1:1",
+        peer.local_addr().unwrap()
+    );
+    call(&mut operator(&ensemble, 1), &reconfig(&line, "", "", -1));
+    until_true(|| calls() > 0);
+
+    call(&mut operator(&ensemble, 1), &reconfig("", "4", "", -1));
+    until_true(|| {
+        // Each server dials a listed address once a second.
+        thread::sleep(std::time::Duration::from_secs(2));
+        calls() == 0
+    });
+}

@@ -179,6 +179,13 @@ impl<S> Server<S> {
         Ok(())
     }
 
+    /// Drops each listed peer whose name fails `keep`, so that this server stops dialling it.
+    #[doc(hidden)]
+    pub fn retain_listed_peers(&self, keep: impl Fn(&str) -> bool) {
+        let contacts = &mut lock(&self.running.endpoint.operations.lifecycle).contacts;
+        contacts.listed.retain(|name, _| keep(name));
+    }
+
     /// Does what [`Admin::recover`](crate::Admin::recover) does, with this node as the survivor. It
     /// does not wait for other voters.
     ///
