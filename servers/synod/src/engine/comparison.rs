@@ -75,6 +75,9 @@ impl Engine {
             if transfer.is_none() {
                 own.taken = index;
                 own.digest = None;
+                if !self.shared.is_replaying() {
+                    own.undecided = vec![index];
+                }
             }
         }
         // A database is frozen between two transactions.
@@ -159,8 +162,11 @@ impl Engine {
     /// Takes note of the result of a comparison, unless a later one has overtaken it.
     pub(super) fn judge(&self, found: Verification) {
         let mut state = self.shared.lock();
+        state.comparisons.undecided.retain(|it| *it != found.index);
         if found.index < state.comparisons.decided {
-            return;
+            drop(state);
+            // A node that starts or stops may wait for this verdict.
+            return self.shared.change(|_| ());
         }
         // A comparison in which all nodes were busy must not hide the slow one before it.
         if found.digests.len() > 1 {

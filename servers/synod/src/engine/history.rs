@@ -159,8 +159,6 @@ impl Engine {
         if has_result && (own.is_some() || took_part || is_current) {
             self.shared.lock().comparisons.recorded = found.index;
         }
-        let is_other = |it: &LogIndex| *it != found.index;
-        self.shared.lock().comparisons.undecided.retain(is_other);
         self.judge(found);
         Ok(())
     }
@@ -226,13 +224,14 @@ impl Shared {
 
             // While this node or its peers hash for an earlier comparison, each further try fails
             // at once. A replay would use up its tries, and end before the verdict that contradicts
-            // it.
+            // it. Nodes that stop together would leave no verdict at all.
             self.wait(|state| {
                 let own = &state.comparisons;
                 let is_hashing = own.freezes_after.is_none();
-                let is_undecided = own.undecided.iter().any(|it| *it > changed);
-                let awaits = self.is_replaying() && (is_hashing || is_undecided);
-                (!awaits || own.recorded >= changed).then_some(())
+                // Even an outdated verdict tells nodes that stop together when all are free.
+                let matters = |it: &LogIndex| *it > changed || !self.is_replaying();
+                let is_undecided = own.undecided.iter().any(matters);
+                (!(is_hashing || is_undecided) || own.recorded >= changed).then_some(())
             })
             .await?;
         }

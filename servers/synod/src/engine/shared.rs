@@ -106,7 +106,8 @@ pub(crate) struct Comparisons {
     pub(super) recorded: LogIndex,
     /// Whether the replay has caught up, and waits for the digests of the peers.
     pub(super) is_confirming: bool,
-    /// The comparisons that a replay has got from its peers, and whose verdicts are still to come.
+    /// The comparisons whose verdicts are still to come: all that a replay has got from its peers,
+    /// and later only the last one in which this node takes part.
     pub(super) undecided: Vec<LogIndex>,
     pub(crate) is_witness: bool,
     pub(crate) latest: Verification,

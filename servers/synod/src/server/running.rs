@@ -312,6 +312,7 @@ impl<S> Server<S> {
     }
 
     /// Stops the server gracefully: it completes the requests under way, and a leader hands over.
+    /// It first waits up to 2 s for a comparison of the replicas.
     ///
     /// # Errors
     ///

@@ -126,6 +126,70 @@ async fn a_cluster_that_restarts_at_once_stops_until_the_change_is_accepted() {
     }
 }
 
+/// Stops all nodes, and expects their replay to notice a changed effect of the last command.
+/// Returns `false` if a stall has used up the time for the checkpoint.
+async fn stop_during_digests(has_earlier_comparison: bool) -> bool {
+    let cluster = MemoryCluster::new(3);
+    let disks = [(); 3].map(|()| Disk::default());
+    // A shutdown waits at most this long for its checkpoint, and only if it knows a leader.
+    let limit = Duration::from_secs(2);
+    let old = cluster.start(|id, node| {
+        let node = node.raft(move |it| it.election_timeout(limit..=2 * limit));
+        node.start_durable(disks[id as usize - 1].open())
+    });
+    let old = old.await.unwrap();
+    submit(&old[0], add("a")).await;
+    let admin = cluster.client().build_admin().unwrap();
+    eventually(async || admin.verify().await.is_ok()).await;
+    let hold = |calls| disks.iter().for_each(|disk| disk.hold(calls));
+    if has_earlier_comparison {
+        hold("digest");
+        tokio::spawn(async move { admin.verify().await });
+        tokio::time::sleep(limit / 10).await;
+    }
+    all_ready(&old).await;
+    hold("begin digest");
+    let change_effect = async {
+        for disk in &disks {
+            eventually(async || disk.count("begin") > disk.count("commit")).await;
+            disk.lock().committed.rows.push("not from the log".into());
+        }
+        hold("digest");
+    };
+    tokio::join!(submit(&old[0], add("b")), change_effect);
+    all_ready(&old).await;
+
+    let began = Instant::now();
+    let end_digests = async {
+        for disk in &disks {
+            tokio::time::sleep(limit / 10).await;
+            disk.hold("");
+        }
+    };
+    let stop = try_join_all(old.iter().map(Server::shutdown));
+    tokio::join!(stop, end_digests).0.unwrap();
+    let took = began.elapsed();
+
+    let start = |id| cluster.node(id).start_durable(Disk::default().open());
+    let rebuilt = try_join_all([1, 2, 3].map(start)).await.unwrap();
+    let stopped = futures::future::select_all(rebuilt.iter().map(|it| Box::pin(it.stopped())));
+    tokio::select! {
+        (why, ..) = soon(stopped) => assert_says(why, REFUSAL),
+        Ok(()) = rebuilt[0].ready(PATIENCE) => {
+            assert!(took >= limit, "no checkpoint: {took:?}, {has_earlier_comparison}");
+            return false;
+        }
+    }
+    true
+}
+
+#[tokio::test]
+async fn nodes_that_stop_at_once_wait_for_a_slow_digest() {
+    for has_earlier_comparison in [false, true] {
+        eventually(async || stop_during_digests(has_earlier_comparison).await).await;
+    }
+}
+
 #[tokio::test]
 async fn a_pause_leaves_a_checkpoint_for_a_single_node_and_a_new_one() {
     let (cluster, old) = paid(1).await;
