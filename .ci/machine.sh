@@ -103,6 +103,7 @@ zookeeper_gives_the_same_transcripts
 nodes_and_sessions_end_as_in_zookeeper'
     # Other file systems may not show which pages are unwritten.
     stat -f -c %T "${TMPDIR:-/tmp}" "$CARGO_TARGET_DIR" | grep -E '^(ext|xfs|btrfs)' >/dev/null || say 'power_loss::.*
+tables::files::a_power_loss_.*
 the_suite_judges_in_a_container'
     has_ipv6 || say 'nodes_join_over_ipv6'
 }

@@ -61,15 +61,17 @@ fn status_shows_a_transfer_at_both_ends_until_it_is_complete() {
         let ends = nodes.filter_map(|it| it["details"]["transfers"].get(0));
         Some(Vec::from_iter(ends.filter(|it| it["bytes"] != 0).cloned()))
     };
-    let ends = retry(|| ends().unwrap_or_default(), |it| it.len() == 2);
-    assert_ne!(ends[0]["to"].is_null(), ends[1]["to"].is_null());
-    for end in ends {
+    let is_slow = |end: &Value| end["bytes_per_second"].as_u64().unwrap() < 100;
+    let is_steady = |ends: &Vec<Value>| {
+        let senders = ends.iter().filter(|it| !it["to"].is_null()).count();
+        (ends.len(), senders) == (2, 1) && ends.iter().all(is_slow)
+    };
+    for end in retry(|| ends().unwrap_or_default(), is_steady) {
         let number = |key: &str| end[key].as_u64().unwrap();
         assert!(
             (1..number("size_bytes")).contains(&number("bytes")),
             "{end}"
         );
-        assert!(number("bytes_per_second") < 100, "{end}");
     }
 
     for server in &servers[..2] {

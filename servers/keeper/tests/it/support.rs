@@ -23,6 +23,10 @@ use crate::client::{self, Client};
 pub(crate) fn ask(server: SocketAddr, word: &str) -> String {
     match exchange(server, &format!("{word}\n"), PATIENCE) {
         Err(error) if error.kind() == ErrorKind::ConnectionRefused => String::new(),
+        // A server that stops serving closes all connections, also one whose word it has not read.
+        Err(error) if error.kind() == ErrorKind::ConnectionReset => {
+            exchange(server, &format!("{word}\n"), PATIENCE).unwrap()
+        }
         answer => answer.unwrap(),
     }
 }

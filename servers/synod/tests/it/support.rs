@@ -32,7 +32,7 @@ pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
 
 /// The longest time for an answer in an election of Paxos. A test runs up to 16 nodes on one thread
 /// without optimisation, where the default of 100 ms can depose one leader after another.
-const ELECTION_ROUND: Duration = Duration::from_millis(500);
+pub(crate) const ELECTION_ROUND: Duration = Duration::from_millis(500);
 
 pub(crate) const PROTOCOLS: [Protocol; 4] = [Raft, MultiPaxos, FastPaxos, Zab];
 
@@ -194,7 +194,7 @@ pub(crate) async fn on_each_log<F: Future<Output = ()>>(test: impl Fn(Protocol) 
     join_clusters(LOGS.map(test)).await;
 }
 
-/// Runs cases that each have a cluster, at the same time as far as the limit on open files allows.
+/// Runs cases that each have a cluster, four at a time if the limit on open files allows.
 pub(crate) async fn join_clusters(cases: impl IntoIterator<Item: Future<Output = ()>>) {
     let mut boxed = Vec::new();
     for case in cases {
@@ -205,7 +205,8 @@ pub(crate) async fn join_clusters(cases: impl IntoIterator<Item: Future<Output =
 
 /// Not generic, or the compiler would copy the set of futures for each test.
 async fn join_boxed(cases: Vec<LocalBoxFuture<'_, ()>>) {
-    let at_once = reserve_clusters(cases.len());
+    // They share one thread. On a busy machine, more would delay each other beyond their time-outs.
+    let at_once = reserve_clusters(cases.len().min(4));
     stream::iter(cases)
         .for_each_concurrent(at_once, |it| it)
         .await;

@@ -44,7 +44,6 @@ macro_rules! scenes {
 #[tokio::test]
 async fn a_server_prints_every_message_of_its_page() {
     let scenes = scenes![
-        large::slow_transfer,
         large::stalled_transfer,
         large::lost_database,
         waits::init,
@@ -77,6 +76,8 @@ async fn a_server_prints_every_message_of_its_page() {
         peers::missing_address,
         peers::checked_port,
         slow_query,
+        // Last, because it sends a part at each heartbeat, and other scenes delay those.
+        large::slow_transfer,
     ];
     assert_printed("reference/messages.md", &scenes, KINDS).await;
 }

@@ -201,7 +201,13 @@ async fn nodes_whose_directories_are_all_gone_acknowledge_nothing_and_give_a_bac
             eventually(async || server.node().metrics().disk_damaged == 1).await;
         }
         let hasty = servers[0].client().with_timeout(Duration::from_secs(1));
-        let refusal = hasty.submit("a".into()).await.unwrap_err();
+        let mut refusal = hasty.submit("a".into()).await.unwrap_err();
+        // The time-out may fall into an attempt, whose outcome is then unknown.
+        for _ in 0..3 {
+            if refusal.may_have_effect() {
+                refusal = hasty.submit("a".into()).await.unwrap_err();
+            }
+        }
         assert!(!refusal.may_have_effect(), "{refusal}");
 
         servers[0].shutdown().await.unwrap();
@@ -240,6 +246,7 @@ async fn a_backup_has_the_writes_that_a_returned_copy_lacks_although_a_snapshot_
         let servers = site.found(|it| it.protocol(protocol)).await;
         all_founded(&servers).await;
         let mut acknowledged = patient(&servers[0]).submit("a".into()).await.unwrap();
+        all_ready(&servers).await;
         let mut copies = Vec::new();
         for id in 1..=nodes {
             copies.push(move_far(&site, id).await);

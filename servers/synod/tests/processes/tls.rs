@@ -182,9 +182,10 @@ async fn a_client_has_only_the_rights_that_it_is_given() {
         let saved = admin.backup(site.root.path().join(name)).await;
         expect(&["admin", "read"], saved.err().map(|it| it.to_string()));
     };
-    let all = futures::future::join_all(holders.iter().zip(&files).map(check));
-    // A refusal that is repeated until a time-out would take at least 10 s.
-    timeout(Duration::from_secs(9), all).await.unwrap();
+    for checked in holders.iter().zip(&files).map(check) {
+        // A refusal that is repeated until a time-out would take at least 10 s.
+        timeout(Duration::from_secs(9), checked).await.unwrap();
+    }
     assert_eq!(local.query("a").await, Ok(2));
 }
 

@@ -232,6 +232,7 @@ async fn a_lease_ends_despite_elections_and_restarts_and_not_early() {
             .await
             .unwrap();
     }
+    lab.servers[0].ready(PATIENCE).await.unwrap();
     lab.servers[0].node().snapshot().await.unwrap();
     lab.servers[0].shutdown().await.unwrap();
     let again = soon(lab.cluster.node(1).start(Board::default()))
@@ -367,7 +368,7 @@ fn client<S: Api>(cluster: &MemoryCluster) -> Client<S> {
 async fn a_query_finds_a_node_that_knows_it_or_names_the_order_of_an_upgrade() {
     let cluster = MemoryCluster::new(3);
     let old = join_all([1, 2].map(|node| cluster.node(node).start(Release::<1>)));
-    let (_old, _new) = soon(join(old, cluster.node(3).start(Release::<2>))).await;
+    let (_old, third) = soon(join(old, cluster.node(3).start(Release::<2>))).await;
     let admin = cluster
         .client()
         .build_admin()
@@ -379,6 +380,7 @@ async fn a_query_finds_a_node_that_knows_it_or_names_the_order_of_an_upgrade() {
         if is_down {
             cluster.isolate(2);
         }
+        third.as_ref().unwrap().ready(PATIENCE).await.unwrap();
         let new = client::<Release<2>>(&cluster);
         assert_eq!(new.query(&Variant(1)).await, Ok(Variant(1)));
         assert_eq!(new.watch(&Variant(1)).next().await, Some(Ok(Variant(1))));

@@ -58,6 +58,7 @@ async fn refusal(node: ServerBuilder, disk: Disk) -> FailureKind {
 
 async fn learner(cluster: &MemoryCluster, id: u64) -> ServerBuilder {
     let admin = cluster.client().build_admin().unwrap();
+    eventually(async || admin.leader().await.is_ok()).await;
     admin.add_learner(id, &cluster.address(id)).await.unwrap();
     cluster.node(id)
 }
@@ -155,6 +156,10 @@ async fn a_schema_is_repaired_before_its_first_comparison_and_keeps_its_copy() {
     };
     let nodes = [node(1), node(2), log.of(node(3).data(root.path()), "event")];
     let disks = [(); 3].map(|()| filled("schema"));
+    // The last node may start late. A snapshot would then replace its schema before the repair.
+    for disk in &disks[..2] {
+        disk.lock().failing = "export";
+    }
     let servers = join_all(
         nodes
             .into_iter()
@@ -165,6 +170,7 @@ async fn a_schema_is_repaired_before_its_first_comparison_and_keeps_its_copy() {
     submit(&servers[0], add("a")).await;
     eventually(async || disks[2].lock().committed.rows == ["schema", "v1", "a"]).await;
 
+    disks.iter().for_each(|it| it.lock().failing = "");
     disks[2].lock().committed.rows.push("damage".into());
     let admin = cluster.client().build_admin().unwrap();
     eventually(async || {
@@ -190,10 +196,15 @@ async fn an_empty_node_that_cannot_wait_for_a_donor_stops() {
 async fn the_only_filled_founder_gives_its_data_to_the_others() {
     let import = async |protocol| loop {
         let cluster = MemoryCluster::new(3);
-        let node = |id| cluster.node(id).protocol(protocol);
+        let node = |id| {
+            let node = cluster.node(id).protocol(protocol);
+            node.paxos(|it| it.election_round(crate::support::ELECTION_ROUND))
+        };
         let disks = [declared("x", true), Disk::default(), Disk::default()];
         let servers = join_all((1..).zip(&disks).map(|(id, it)| start(node(id), it))).await;
         let client = servers[0].client().with_timeout(crate::support::PATIENCE);
+        let first = servers[0].node();
+        _ = (first.wait_for_status(|it| it.leader.is_some(), crate::support::PATIENCE)).await;
         let stop = tokio::select! {
             Ok(_) = client.query(&()) => None,
             outcome = servers[0].stopped() => outcome.err(),
@@ -211,7 +222,9 @@ async fn the_only_filled_founder_gives_its_data_to_the_others() {
         assert_eq!(rows(&servers[2]).await, "x v1 a");
         break;
     };
-    soon(join_all(PROTOCOLS.map(import))).await;
+    for protocol in PROTOCOLS {
+        soon(import(protocol)).await;
+    }
 }
 
 #[tokio::test]

@@ -14,9 +14,7 @@ use synod_testkit::wait::eventually;
 
 use super::{add, follower, rows, start, submit};
 use crate::fake::{Disk, Fake, Tables};
-use crate::support::{
-    PATIENCE, PROTOCOLS, assert_says, fails_with, patient, soon, stop_all, wait_for,
-};
+use crate::support::{ELECTION_ROUND, PATIENCE, PROTOCOLS, assert_says, patient, soon, stop_all};
 
 /// Three nodes with syncers. Each takes a snapshot after ten entries, and retains none.
 struct Marked {
@@ -40,16 +38,16 @@ fn configure(node: ServerBuilder, protocol: Protocol) -> ServerBuilder {
     };
     let node = node.node(|it| it.snapshot_every_entries(10));
     let node = node.raft(move |it| it.limits(limits()));
-    let node = node.paxos(move |it| it.limits(limits()));
+    let node = node.paxos(move |it| it.limits(limits()).election_round(ELECTION_ROUND));
     node.zab(move |it| it.limits(limits())).protocol(protocol)
 }
 
 impl Marked {
-    /// Founds the cluster, and writes until each node has a marker.
-    async fn found(cluster: MemoryCluster, protocol: Protocol, state_bytes: u64) -> Self {
+    /// Founds the cluster, and writes until each node has a marker and all rows.
+    async fn found(cluster: MemoryCluster, protocol: Protocol) -> Self {
         let mut disks = Vec::new();
         let started = cluster.start(|_, node| {
-            disks.push(syncing(state_bytes));
+            disks.push(syncing(100));
             configure(node, protocol).start_durable(disks[disks.len() - 1].open())
         });
         let servers = soon(started).await.unwrap();
@@ -60,14 +58,20 @@ impl Marked {
             disks,
             expected: "v1".into(),
         };
-        marked
-            .compact(&Vec::from_iter(0..marked.servers.len()))
-            .await;
+        let all = Vec::from_iter(0..marked.servers.len());
+        // A founder that is behind makes a peer replace its marker by an export.
+        eventually(async || {
+            marked.compact(&all).await;
+            marked.assert_agreement().await;
+            let reports = join_all(marked.servers.iter().map(|it| it.node().report())).await;
+            (reports.into_iter()).all(|it| it.unwrap().snapshot.size_bytes == Some(0))
+        })
+        .await;
         marked
     }
 
     async fn new(protocol: Protocol) -> Self {
-        Self::found(MemoryCluster::new(3), protocol, 100).await
+        Self::found(MemoryCluster::new(3), protocol).await
     }
 
     /// Writes until these nodes have a marker beyond all present entries.
@@ -125,13 +129,17 @@ async fn only_a_peer_that_is_behind_or_an_operator_causes_an_export() {
         let mut marked = Marked::new(protocol).await;
         let absent = follower(&marked.servers);
         marked.servers[absent].shutdown().await.unwrap();
+        // A founder may have been behind already.
+        let exports = marked.count("snapshot");
+        let restores = marked.disks[absent].count("restored");
         let others = [(absent + 1) % 3, (absent + 2) % 3];
         marked.compact(&others).await;
-        assert_eq!(marked.count("snapshot"), 0, "{protocol}");
+        assert_eq!(marked.count("snapshot"), exports, "{protocol}");
 
         marked.restart(absent).await;
         marked.assert_agreement().await;
-        assert_eq!(marked.disks[absent].count("restored"), 1, "{protocol}");
+        let restores = marked.disks[absent].count("restored") - restores;
+        assert_eq!(restores, 1, "{protocol}");
 
         // The next marker frees the space.
         marked.compact(&[0, 1, 2]).await;
@@ -150,6 +158,7 @@ async fn a_power_cut_of_all_nodes_loses_only_what_the_logs_have() {
             submit(&marked.servers[0], add("y")).await;
             marked.expected += " y";
         }
+        marked.assert_agreement().await;
         let committed = marked.disks[0].lock().committed.rows.len();
         for (server, disk) in marked.servers.iter().zip(&marked.disks) {
             let status = server.node().status().await.unwrap();
@@ -191,13 +200,14 @@ async fn a_lost_or_outdated_database_heals_from_the_peers() {
         assert_eq!(rows(&marked.servers[2]).await, marked.expected);
         marked.compact(&[2]).await;
     };
-    join_all(PROTOCOLS.map(|it| join_all([run(it, true), run(it, false)]))).await;
+    for is_lost in [true, false] {
+        join_all(PROTOCOLS.map(|it| run(it, is_lost))).await;
+    }
 }
 
 #[tokio::test]
 async fn a_healed_database_needs_no_export() {
     let mut marked = Marked::new(Protocol::Raft).await;
-    marked.assert_agreement().await;
     marked.servers[2].shutdown().await.unwrap();
     marked.disks[2] = syncing(100);
     // With the defaults, this node retains its entries, so no lagging peer asks it for an export.
@@ -227,8 +237,9 @@ async fn an_export_that_fails_does_not_end_the_compaction() {
     marked.servers[absent].shutdown().await.unwrap();
     marked.compact(&others).await;
     (marked.disks.iter()).for_each(|disk| disk.lock().failing = "snapshot");
+    let exports = marked.count("snapshot");
     marked.restart(absent).await;
-    eventually(async || marked.count("snapshot") > 0).await;
+    eventually(async || marked.count("snapshot") > exports).await;
     marked.servers[absent].shutdown().await.unwrap();
     marked.compact(&others).await;
 }
@@ -294,6 +305,9 @@ async fn a_failed_sync_stops_the_node_and_compacts_nothing() {
     let marked = Marked::new(Protocol::Raft).await;
     let failing = follower(&marked.servers);
     let disk = &marked.disks[failing];
+    // Peers that compact could send this node a snapshot.
+    let others = [1, 2].map(|it| &marked.disks[(failing + it) % 3]);
+    others.iter().for_each(|it| it.hold("sync"));
     disk.lock().failing = "sync";
     let before = marked.servers[failing].node().status().await.unwrap().last;
     let write = async {
@@ -309,6 +323,7 @@ async fn a_failed_sync_stops_the_node_and_compacts_nothing() {
     // Alone and with the default settings, the node takes no further snapshot.
     disk.lock().failing = "";
     marked.cluster.isolate(failing as u64 + 1);
+    others.iter().for_each(|it| it.hold(""));
     let server = start(marked.cluster.node(failing as u64 + 1), disk).await;
     let status = server.node().status().await.unwrap();
     assert!(
@@ -348,7 +363,7 @@ async fn a_node_without_peers_and_one_with_a_witness_store_whole_snapshots() {
 
 #[tokio::test]
 async fn a_witness_needs_raft_and_a_whole_snapshot() {
-    let marked = Marked::found(MemoryCluster::new(2), Protocol::Raft, 100).await;
+    let marked = Marked::found(MemoryCluster::new(2), Protocol::Raft).await;
     marked.servers[1].shutdown().await.unwrap();
     let node = || marked.cluster.node(2);
     for (node, why) in [
@@ -366,7 +381,7 @@ async fn a_witness_needs_raft_and_a_whole_snapshot() {
 
 #[tokio::test]
 async fn a_node_whose_last_peer_is_removed_replaces_its_marker() {
-    let marked = Marked::found(MemoryCluster::new(2), Protocol::Raft, 100).await;
+    let marked = Marked::found(MemoryCluster::new(2), Protocol::Raft).await;
     let admin = marked.cluster.client().build_admin().unwrap();
     admin.with_timeout(PATIENCE).remove(2).await.unwrap();
     let node = marked.servers[0].node();
@@ -374,64 +389,41 @@ async fn a_node_whose_last_peer_is_removed_replaces_its_marker() {
 }
 
 #[tokio::test]
-async fn a_recovery_continues_from_the_database() {
-    let (root, cluster) = (tempfile::tempdir().unwrap(), MemoryCluster::named(2));
-    let survivor = || configure(cluster.node(1).data(root.path()), Protocol::Raft);
-    let disks = [100; 3].map(syncing);
-    let started = cluster.start(|id, node| {
-        let node = if id == 1 { survivor() } else { node };
-        node.start_durable(disks[id as usize - 1].open())
-    });
-    let mut servers = soon(started).await.unwrap();
-    for _ in 0..15 {
-        submit(&servers[0], add("x")).await;
-    }
-    wait_for(servers[0].node(), |it| it.compacted.0 > 5).await;
-    let expected = rows(&servers[0]).await;
-
-    stop_all(&servers).await;
-    cluster.wipe(2);
-    let emptied = tokio::spawn(cluster.node(2).start_durable(disks[2].open()));
-    let admin = cluster.client().build_admin().unwrap();
-    let id = servers[0].node().node().0;
-    let lost = start(survivor(), &syncing(100)).await;
-    fails_with(async || admin.recover(id).await, "the database is missing").await;
-    lost.shutdown().await.unwrap();
-
-    servers[0] = start(survivor(), &disks[0]).await;
-    eventually(async || admin.recover(id).await.is_ok()).await;
-    soon(servers[0].stopped()).await.unwrap();
-    assert_eq!(disks[0].count("snapshot"), 0);
-
-    let refused = survivor().start_durable(syncing(100).open()).await;
-    assert_says(refused.map(drop), "the database is missing or outdated");
-    let synced = disks[0].lock().synced.clone();
-    disks[0].lock().committed = synced;
-    let _server = start(survivor(), &disks[0]).await;
-    let emptied = soon(emptied).await.unwrap().unwrap();
-    assert_eq!(rows(&emptied).await, expected);
-}
-
-#[tokio::test]
 async fn no_restart_makes_a_node_read_a_large_database() {
-    let mut marked = Marked::found(MemoryCluster::new(3), Protocol::Raft, 1 << 30).await;
-    // The nodes forget that the digests of this fake are quick.
-    stop_all(&marked.servers).await;
-    let digests = marked.count("digest");
-    for node in 0..3 {
-        marked.restart(node).await;
+    // One digest or export would show that this fake is small. So the founders leave no comparison
+    // in the log, and all nodes retain their entries.
+    let (cluster, disks) = (MemoryCluster::new(3), [1 << 30; 3].map(syncing));
+    let database = |id: u64| disks[id as usize - 1].open();
+    let founders = cluster.start(|id, node| {
+        let node = node.node(|it| it.snapshot_every_entries(10));
+        node.verify_every(None).start_durable(database(id))
+    });
+    let founders = soon(founders).await.unwrap();
+    for server in &founders {
+        eventually(async || {
+            submit(server, add("x")).await;
+            server.node().report().await.unwrap().snapshot.size_bytes == Some(0)
+        })
+        .await;
     }
-    for node in 0..3 {
-        submit(&marked.servers[node], add("z")).await;
-        marked.expected += " z";
-        marked.servers[node].shutdown().await.unwrap();
-        marked.restart(node).await;
-        marked.assert_agreement().await;
+    stop_all(&founders).await;
+    let count = |call| disks.iter().map(|it| it.count(call)).sum::<usize>();
+    let reads = ["digest", "snapshot"].map(count);
+
+    let started = cluster.start(|id, node| node.start_durable(database(id)));
+    let mut servers = soon(started).await.unwrap();
+    for (node, disk) in disks.iter().enumerate() {
+        submit(&servers[node], add("z")).await;
+        let expected = rows(&servers[node]).await;
+        servers[node].shutdown().await.unwrap();
+        servers[node] = start(cluster.node(node as u64 + 1), disk).await;
+        for server in &servers {
+            assert_eq!(rows(server).await, expected);
+        }
     }
     // With a small state, a leader compares when the commands have paused for half a second.
     tokio::time::sleep(Duration::from_secs(2)).await;
-    assert_eq!(marked.count("digest"), digests);
-    assert_eq!(marked.count("snapshot"), 0);
+    assert_eq!(["digest", "snapshot"].map(count), reads);
 }
 
 #[tokio::test]
@@ -440,7 +432,10 @@ async fn a_direct_read_after_ready_is_linearizable() {
         let (cluster, disks) = (MemoryCluster::new(3), [(); 3].map(|()| Disk::default()));
         let started = cluster.start(|id, node| {
             let node = node.protocol(protocol);
-            let node = node.raft(|it| it.forward_proposals(false));
+            // No stall must make the slow node the leader.
+            let late = || Duration::from_secs(2)..=Duration::from_secs(3);
+            let node = node.raft(move |it| it.forward_proposals(false).election_timeout(late()));
+            let node = node.paxos(|it| it.election_round(ELECTION_ROUND));
             node.start_durable(disks[id as usize - 1].open())
         });
         let servers = soon(started).await.unwrap();

@@ -86,6 +86,7 @@ pub(super) async fn lost_database(log: Log) {
     let servers = start_all().await;
     log.says(&["waits for the state of a peer: "]).await;
     disks[0].lock().failing = "";
-    log.says(&["has a whole snapshot again"]).await;
+    // After a failed export, the node pauses for as long as `says` waits.
+    eventually(async || log.has(&["has a whole snapshot again"])).await;
     servers[1].ready(PATIENCE).await.unwrap();
 }

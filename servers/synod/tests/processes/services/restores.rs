@@ -44,8 +44,12 @@ async fn set_time_ahead(server: &Server<Counters>) {
 async fn take_briefly(locks: &Locks, name: &str, ttl: Duration) -> Token {
     let held = soon(locks.acquire(name, ttl).into_future()).await.unwrap();
     let token = held.fence().token();
-    held.release().await.unwrap();
-    token
+    match held.release().await {
+        Ok(()) => token,
+        // A short lease may have ended by itself.
+        Err(synod::lock::Error::Lost { .. }) if ttl <= SECOND => token,
+        Err(why) => panic!("{name}: {why}"),
+    }
 }
 
 /// Returns the locks of the service, and those on the store.
@@ -287,7 +291,7 @@ async fn a_wait_lasts_as_long_as_the_longest_lease_that_was_ever_granted() {
     let client = patient(&server);
     let [locks, on_store] = both_locks(&client);
     let wait_for = async |locks| {
-        take_briefly(locks, "job", SECOND / 10).await;
+        take_briefly(locks, "job", SECOND).await;
         began.elapsed()
     };
     let seat = async {

@@ -15,7 +15,9 @@ use synod_testkit::wait::eventually;
 use super::{configure, syncing};
 use crate::durable::{add, rows, start, submit};
 use crate::fake::{Disk, Fake};
-use crate::support::{all_founded, assert_members, assert_says, soon, stop_all, wait_for};
+use crate::support::{
+    all_founded, assert_members, assert_says, fails_with, soon, stop_all, wait_for,
+};
 
 const DISKS: [fn() -> Disk; 2] = [Disk::default, || syncing(100)];
 
@@ -135,4 +137,43 @@ async fn a_survivor_gives_up_a_failed_recovery_and_returns_without_its_database(
         }
     };
     join_all(DISKS.map(run)).await;
+}
+
+#[tokio::test]
+async fn a_recovery_continues_from_the_database() {
+    let (root, cluster) = (tempfile::tempdir().unwrap(), MemoryCluster::named(2));
+    let survivor = || configure(cluster.node(1).data(root.path()), Protocol::Raft);
+    let disks = [100; 3].map(syncing);
+    let started = cluster.start(|id, node| {
+        let node = if id == 1 { survivor() } else { node };
+        node.start_durable(disks[id as usize - 1].open())
+    });
+    let mut servers = soon(started).await.unwrap();
+    for _ in 0..15 {
+        submit(&servers[0], add("x")).await;
+    }
+    wait_for(servers[0].node(), |it| it.compacted.0 > 5).await;
+    let expected = rows(&servers[0]).await;
+
+    stop_all(&servers).await;
+    cluster.wipe(2);
+    let emptied = tokio::spawn(cluster.node(2).start_durable(disks[2].open()));
+    let admin = cluster.client().build_admin().unwrap();
+    let id = servers[0].node().node().0;
+    let lost = start(survivor(), &syncing(100)).await;
+    fails_with(async || admin.recover(id).await, "the database is missing").await;
+    lost.shutdown().await.unwrap();
+
+    servers[0] = start(survivor(), &disks[0]).await;
+    eventually(async || admin.recover(id).await.is_ok()).await;
+    soon(servers[0].stopped()).await.unwrap();
+    assert_eq!(disks[0].count("snapshot"), 0);
+
+    let refused = survivor().start_durable(syncing(100).open()).await;
+    assert_says(refused.map(drop), "the database is missing or outdated");
+    let synced = disks[0].lock().synced.clone();
+    disks[0].lock().committed = synced;
+    let _server = start(survivor(), &disks[0]).await;
+    let emptied = soon(emptied).await.unwrap().unwrap();
+    assert_eq!(rows(&emptied).await, expected);
 }
