@@ -41,6 +41,8 @@ pub(crate) enum Unready {
         "it has not replaced the voter with its name yet; see `synod-ctl members replace --help`"
     )]
     Succeeding,
+    #[error("it does not vote yet: after a recovery, all emptied nodes must catch up first")]
+    Nominated,
     #[error("no leader has confirmed that it has caught up")]
     Unconfirmed,
     #[error("no leader has confirmed that it has caught up: it is a witness, and no replica leads")]
@@ -130,7 +132,11 @@ impl Readiness {
         }
         self.engine.end_replay(&self.runtime).await?;
         self.has_caught_up.store(true, Relaxed);
-        // The cluster lacks a voter until then, so a rolling restart must not go on.
+        // The cluster lacks a voter in both cases, so a rolling restart must not go on.
+        if lock(&self.lifecycle).contacts.awaits_promotion() {
+            *why = Unready::Nominated;
+            return Some(false);
+        }
         *why = Unready::Succeeding;
         Some(!lock(&self.lifecycle).contacts.awaits_succession() && !self.engine.is_isolated())
     }

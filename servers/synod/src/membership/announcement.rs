@@ -42,6 +42,8 @@ pub(crate) struct Announcement {
     /// The IP addresses of the sender and of its linked peers. The file has none, and the
     /// announcements of releases up to 0.1.4 end before them.
     pub(crate) ips: Option<Vec<(NodeId, String)>>,
+    /// The emptied nodes that the sender, the survivor of a recovery, is about to make voters.
+    pub(crate) nominees: Option<Vec<NodeId>>,
 }
 
 /// The history of a node's directory, which a compacted log no longer shows.
@@ -237,7 +239,7 @@ fn is_unspecified(address: &str) -> bool {
 synod_core::codec! {
     struct Announcement {
         own, waits_with, sees_cluster, may_found, founders, key, has_data, view, others, unix_ms,
-        protocol as trailing, past as trailing, ips as trailing,
+        protocol as trailing, past as trailing, ips as trailing, nominees as trailing,
     };
     struct Past { has_voted, is_restored };
     struct Contact { node, name, address, client_address, edition, former, release };

@@ -46,6 +46,8 @@ pub(crate) struct Contacts {
     pub(super) emptied: BTreeSet<NodeId>,
     /// The peers that have been voters, by their own announcements.
     pub(super) have_voted: BTreeSet<NodeId>,
+    /// Whether the only voter has last announced this node as a nominee.
+    is_nominee: bool,
     linked: Vec<NodeId>,
     /// The address at which each node has last answered.
     pub(super) reached: BTreeMap<NodeId, String>,
@@ -145,6 +147,10 @@ impl Contacts {
                     .iter()
                     .for_each(|other| self.learn(other));
                 self.adopt(&announcement.view);
+                if announcement.view.voters == [node] {
+                    let mut nominees = announcement.nominees.iter().flatten();
+                    self.is_nominee = nominees.any(|it| *it == self.announcement.own.node);
+                }
             }
             Relation::Newcomer if self.others.len() < MAX_NEWCOMERS + self.members().len() => {}
             Relation::Newcomer | Relation::Stranger => return false,
@@ -264,6 +270,13 @@ impl Contacts {
         self.announcement.own.supersede(&earlier);
     }
 
+    /// Announces the nodes that this survivor is about to make voters.
+    pub(super) fn nominate(&mut self, nominees: Option<Vec<NodeId>>) {
+        // The earlier optional fields must be present. A voter has `past`.
+        self.announcement.nominees = self.announcement.past.and(nominees);
+        self.announcement.ips = self.announcement.nominees.is_some().then(Vec::new);
+    }
+
     /// Records an address from an operator.
     pub(crate) fn give(&mut self, node: NodeId, address: String) {
         self.reached.remove(&node);
@@ -310,6 +323,12 @@ impl Contacts {
         own.name.is_some()
             && !voters.contains(&own.node)
             && others.any(|voter| voter.name == own.name)
+    }
+
+    /// Returns whether the survivor of a recovery is the only voter, and about to make this node one.
+    pub(crate) fn awaits_promotion(&self) -> bool {
+        let own = &self.announcement;
+        self.is_nominee && matches!(own.view.voters[..], [only] if only != own.own.node)
     }
 
     /// Returns the number of members whose ids are lower than that of this node.

@@ -398,6 +398,8 @@ impl Lifecycle {
     /// Keeps the links, the file and the members in line with what this running node knows.
     fn maintain(&mut self) {
         self.connect();
+        let nominees = self.succession.nominees(&self.contacts);
+        self.contacts.nominate(nominees);
 
         let announcement = self.contacts.announcement();
         if self.storing_since.is_none() && self.stored != Some(announcement.news()) {

@@ -59,6 +59,13 @@ impl Succession {
         Some(step)
     }
 
+    /// Returns the emptied nodes of a recovery, if all of them run. A nominee is not ready until it
+    /// votes, and a supervisor may start the next node only when the previous one is ready.
+    pub(super) fn nominees(&self, contacts: &Contacts) -> Option<Vec<NodeId>> {
+        let (names, roster) = (self.regrow.as_ref()?, contacts.roster());
+        names.iter().map(|name| running(&roster, name)).collect()
+    }
+
     pub(super) const fn end_step(&mut self) {
         self.is_under_way = false;
     }

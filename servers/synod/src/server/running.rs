@@ -232,7 +232,8 @@ impl<S> Server<S> {
     }
 
     /// Waits until this node is a member and has applied every command that was acknowledged before the call. A named
-    /// node that has lost its volume must also have replaced its former self.
+    /// node that has lost its volume must also have replaced its former self. After a recovery, an
+    /// emptied node must vote again, unless another emptied node is down.
     ///
     /// On each node that has a state, a [direct read of its database][direct] that begins afterwards
     /// is therefore linearizable. A witness has no state.

@@ -7,8 +7,8 @@ use synod_testkit::wait::eventually;
 
 use crate::pods::{Log, Pods, abort_start};
 use crate::support::{
-    PATIENCE, Site, all_ready, assert_says, fails_with, free_address, on_all, on_each_log, patient,
-    refuses, serve,
+    PATIENCE, PROTOCOLS, Site, all_ready, assert_says, fails_with, free_address, on_all,
+    on_each_log, patient, refuses, serve,
 };
 
 #[tokio::test]
@@ -242,6 +242,46 @@ async fn one_call_recovers_from_the_survivor_of_two_lost_volumes() {
         assert_eq!(pods.ready(2).await.client().query("a").await, Ok(2));
     })
     .await;
+}
+
+/// Returns pods of which `p2` has just begun a recovery.
+async fn recovering(protocol: Protocol) -> Pods {
+    let mut pods = Pods::with_data(protocol).await;
+    for k in 0..2 {
+        pods.empty(k).await;
+    }
+    (0..2).for_each(|k| pods.start(k));
+    pods.recover(2).await;
+    pods
+}
+
+#[tokio::test]
+async fn all_pods_vote_once_they_are_ready_after_a_recovery() {
+    for protocol in PROTOCOLS {
+        let mut pods = recovering(protocol).await;
+        let survivor = pods.ready(2).await.node().clone();
+        for k in 0..2 {
+            pods.ready(k).await;
+        }
+        let voters = survivor.status().await.unwrap().voters;
+        assert_eq!(voters.len(), 3, "{protocol:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_recovery_that_lacks_a_pod_serves_unless_its_survivor_is_a_witness() {
+    let mut pods = recovering(Protocol::Raft).await;
+    abort_start(&mut pods, 1).await;
+    assert_eq!(patient(pods.ready(0).await).query("a").await, Ok(1));
+
+    pods.stop(2).await;
+    let witness = serve(pods.builder(2).witness(true)).await;
+    let ready = async || witness.ready(Duration::from_millis(100)).await;
+    fails_with(ready, "it is a witness, and no replica leads").await;
+    witness.shutdown().await.unwrap();
+
+    (1..3).for_each(|k| pods.start(k));
+    pods.votes(1, 3).await;
 }
 
 #[tokio::test]

@@ -131,8 +131,10 @@ impl Opened {
             builders = ignored_settings::for_database(&settings, builders);
         }
         let marker = restored.snapshot.as_ref().filter(|it| it.size == 0);
-        // A witness cannot export a state for a replica that needs one.
+        // The node's role does not show this while it learns, campaigns or leads.
         let is_witness = settings.protocol == Protocol::Raft && builders.raft.is_witness();
+        engine.shared.lock().comparisons.is_witness = is_witness;
+        // A witness cannot export a state for a replica that needs one.
         if marker.is_some() && is_witness && engine.is_transactional() {
             let why = "the database of this node is its snapshot; start the witness on an empty \
                        directory and an empty database, and replace this node";

@@ -10,7 +10,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
-use synod_core::replicated_log::Role;
 use synod_core::{Clock as _, NodeId};
 use synod_monitor::Task;
 use synod_time::timeout;
@@ -51,7 +50,6 @@ async fn use_frozen_states(members: Members<'_>) -> Option<()> {
     let (node, engine) = (&members.endpoint.node, &members.endpoint.gate.engine);
     let status = node.status().await.ok()?;
     engine.change(|state| state.comparisons.freezes_after = Some(status.last));
-    engine.lock().comparisons.is_witness = status.role == Role::Witness;
     loop {
         let frozen = engine
             .wait(|state| state.comparisons.frozen.pop_front())
