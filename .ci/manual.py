@@ -68,6 +68,7 @@ def run(script: str, programs: Path, work: Path) -> bool:
         try:
             return shell.wait(SECONDS) == 0
         except subprocess.TimeoutExpired:
+            print(f"the steps have not ended within {SECONDS} s")
             return False
         finally:
             # The nodes are in the process group of the shell.
@@ -93,9 +94,9 @@ def main(programs: str) -> int:
             is_last = not (work / f"{number + 1}.out").exists()
             missing = missing_words(step.output, printed)
             if missing or (is_last and not has_passed):
-                print(f"failed in {page}:\n{step.commands}printed:\n{printed}missing words: {sorted(missing)}")
                 for log in sorted(work.glob("*.log")):
                     print(log.name, *log.read_text().splitlines()[-10:], sep="\n")
+                print(f"failed in {page}:\n{step.commands}printed:\n{printed}missing words: {sorted(missing)}")
                 return 1
     print(f"ok: {len(typed)} steps of {', '.join(PAGES)}")
     return 0

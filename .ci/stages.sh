@@ -423,7 +423,7 @@ continue_data() {
 for it in s(("127.0.0.1", 0)), s(("127.0.0.1", 0)): print(it.getsockname()[1])')
     local cluster=(--cluster "1=127.0.0.1:${ports[1]}")
     "$@" serve --id 1 --peers "1=127.0.0.1:${ports[0]}" --client-addr "127.0.0.1:${ports[1]}" --cluster-id 7 \
-        --data "$work/moved data" 2>"$work/node.log" &
+        --data "$work/moved data" >"$work/node.log" 2>&1 &
     node=$!
     local failed=0
     "$@" put "${cluster[@]}" "key $round" "value $round" || failed=1
