@@ -42,7 +42,8 @@ pub(crate) struct Announcement {
     /// The IP addresses of the sender and of its linked peers. The file has none, and the
     /// announcements of releases up to 0.1.4 end before them.
     pub(crate) ips: Option<Vec<(NodeId, String)>>,
-    /// The emptied nodes that the sender, the survivor of a recovery, is about to make voters.
+    /// The emptied nodes that the sender, the survivor of a recovery, is about to make voters. A
+    /// file with this field has an empty list of `ips`.
     pub(crate) nominees: Option<Vec<NodeId>>,
 }
 

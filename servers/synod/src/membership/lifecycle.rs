@@ -221,6 +221,8 @@ impl Lifecycle {
             && self.contacts.meet(call, Source::Call, now)
         {
             self.gossip.locations.learn(call, &self.gossip.links);
+            // An emptied node that returns may catch up before the next tick.
+            self.nominate();
         }
 
         // A caller that has moved learns which of its addresses this node would know after a
@@ -398,8 +400,7 @@ impl Lifecycle {
     /// Keeps the links, the file and the members in line with what this running node knows.
     fn maintain(&mut self) {
         self.connect();
-        let nominees = self.succession.nominees(&self.contacts);
-        self.contacts.nominate(nominees);
+        self.nominate();
 
         let announcement = self.contacts.announcement();
         if self.storing_since.is_none() && self.stored != Some(announcement.news()) {
@@ -414,6 +415,14 @@ impl Lifecycle {
         conditions.extend(self.unheard.iter().map(|it| unheard(*it, &self.contacts)));
         self.report(conditions);
         self.outputs.extend(step.map(Output::Change));
+    }
+
+    fn nominate(&mut self) {
+        let nominees = self.succession.nominees(&self.contacts);
+        // After a restart, the stored nominees stay until they have had time to answer.
+        if nominees.is_some() || self.age >= LISTEN {
+            self.contacts.nominate(nominees);
+        }
     }
 
     /// Gives the present addresses to the transport.

@@ -56,6 +56,31 @@ fn a_listed_address_is_kept_until_its_node_has_left_it() {
 }
 
 #[test]
+fn a_nominee_awaits_its_promotion_while_the_survivor_is_the_only_voter() {
+    let mut contacts = node_1();
+    for (index, voters, nominee, awaits) in [
+        (2, &[2][..], Some(3), false),
+        (2, &[2], Some(1), true),
+        (2, &[2], None, false),
+        (2, &[2], Some(1), true),
+        (3, &[1, 2], Some(1), false),
+        (4, &[2], None, false),
+    ] {
+        let mut own = announcement(contact(2, "b:1"), Some(7));
+        own.protocol = Some("raft".into());
+        own.view.index = LogIndex(index);
+        own.view.voters = voters.iter().copied().map(NodeId).collect();
+        own.note_vote();
+        let mut survivor = Contacts::new(own, BTreeMap::new(), Names::new());
+        survivor.nominate(nominee.map(|it| vec![NodeId(it)]));
+
+        let said = Announcement::open(survivor.announcement().seal()).unwrap();
+        contacts.meet(&said, Source::Call, NOW);
+        assert_eq!(contacts.awaits_promotion(), awaits, "{said:?}");
+    }
+}
+
+#[test]
 fn a_node_of_another_cluster_changes_nothing() {
     for (key, source) in [
         (Some(8), Source::Answer),
