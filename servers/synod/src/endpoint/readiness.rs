@@ -133,7 +133,7 @@ impl Readiness {
         self.engine.end_replay(&self.runtime).await?;
         self.has_caught_up.store(true, Relaxed);
         // The cluster lacks a voter in both cases, so a rolling restart must not go on.
-        if lock(&self.lifecycle).contacts.awaits_promotion() {
+        if lock(&self.lifecycle).contacts.is_nominee {
             *why = Unready::Nominated;
             return Some(false);
         }

@@ -46,8 +46,10 @@ pub(crate) struct Contacts {
     pub(super) emptied: BTreeSet<NodeId>,
     /// The peers that have been voters, by their own announcements.
     pub(super) have_voted: BTreeSet<NodeId>,
+    /// The emptied nodes that this node, the survivor of a recovery, is about to make voters.
+    pub(super) nominees: Option<Vec<NodeId>>,
     /// Whether the only voter has last announced this node as a nominee.
-    is_nominee: bool,
+    pub(crate) is_nominee: bool,
     linked: Vec<NodeId>,
     /// The address at which each node has last answered.
     pub(super) reached: BTreeMap<NodeId, String>,
@@ -92,6 +94,7 @@ impl Contacts {
         let others = std::mem::take(&mut announcement.others).into_iter();
         Self {
             others: others.map(|other| (other.node, other)).collect(),
+            nominees: announcement.nominees.take(),
             announcement,
             given,
             listed,
@@ -103,8 +106,12 @@ impl Contacts {
     pub(crate) fn announcement(&self) -> Announcement {
         let members = self.members().into_iter();
         let others = members.filter_map(|node| self.contact(node));
+        // The earlier optional fields must be present. A voter has `past`.
+        let nominees = self.announcement.past.and(self.nominees.clone());
         Announcement {
             others: others.map(Cow::into_owned).collect(),
+            ips: nominees.is_some().then(Vec::new),
+            nominees,
             ..self.announcement.clone()
         }
     }
@@ -147,7 +154,7 @@ impl Contacts {
                     .iter()
                     .for_each(|other| self.learn(other));
                 self.adopt(&announcement.view);
-                if announcement.view.voters == [node] {
+                if self.announcement.view.voters == [node] {
                     let mut nominees = announcement.nominees.iter().flatten();
                     self.is_nominee = nominees.any(|it| *it == self.announcement.own.node);
                 }
@@ -258,6 +265,7 @@ impl Contacts {
         let known = &self.announcement.view;
         let is_later = view.index > known.index || known.voters.is_empty();
         if is_later && !view.voters.is_empty() {
+            self.is_nominee &= view.voters == known.voters;
             self.announcement.view = view.clone();
             self.announcement.note_vote();
         }
@@ -268,13 +276,6 @@ impl Contacts {
         let earlier = self.announcement.own.clone();
         change(&mut self.announcement.own);
         self.announcement.own.supersede(&earlier);
-    }
-
-    /// Announces the nodes that this survivor is about to make voters.
-    pub(super) fn nominate(&mut self, nominees: Option<Vec<NodeId>>) {
-        // The earlier optional fields must be present. A voter has `past`.
-        self.announcement.nominees = self.announcement.past.and(nominees);
-        self.announcement.ips = self.announcement.nominees.is_some().then(Vec::new);
     }
 
     /// Records an address from an operator.
@@ -323,12 +324,6 @@ impl Contacts {
         own.name.is_some()
             && !voters.contains(&own.node)
             && others.any(|voter| voter.name == own.name)
-    }
-
-    /// Returns whether the survivor of a recovery is the only voter, and about to make this node one.
-    pub(crate) fn awaits_promotion(&self) -> bool {
-        let own = &self.announcement;
-        self.is_nominee && matches!(own.view.voters[..], [only] if only != own.own.node)
     }
 
     /// Returns the number of members whose ids are lower than that of this node.

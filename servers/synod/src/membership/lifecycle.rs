@@ -420,8 +420,8 @@ impl Lifecycle {
     fn nominate(&mut self) {
         let nominees = self.succession.nominees(&self.contacts);
         // After a restart, the stored nominees stay until they have had time to answer.
-        if nominees.is_some() || self.age >= LISTEN {
-            self.contacts.nominate(nominees);
+        if nominees.is_some() || self.phase == Phase::Running && self.age >= LISTEN {
+            self.contacts.nominees = nominees;
         }
     }
 

@@ -72,11 +72,11 @@ fn a_nominee_awaits_its_promotion_while_the_survivor_is_the_only_voter() {
         own.view.voters = voters.iter().copied().map(NodeId).collect();
         own.note_vote();
         let mut survivor = Contacts::new(own, BTreeMap::new(), Names::new());
-        survivor.nominate(nominee.map(|it| vec![NodeId(it)]));
+        survivor.nominees = nominee.map(|it| vec![NodeId(it)]);
 
         let said = Announcement::open(survivor.announcement().seal()).unwrap();
         contacts.meet(&said, Source::Call, NOW);
-        assert_eq!(contacts.awaits_promotion(), awaits, "{said:?}");
+        assert_eq!(contacts.is_nominee, awaits, "{said:?}");
     }
 }
 
