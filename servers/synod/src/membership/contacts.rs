@@ -107,7 +107,7 @@ impl Contacts {
         let members = self.members().into_iter();
         let others = members.filter_map(|node| self.contact(node));
         // The earlier optional fields must be present. A voter has `past`.
-        let nominees = self.announcement.past.and(self.nominees.clone());
+        let nominees = self.announcement.past.and_then(|_| self.nominees.clone());
         Announcement {
             others: others.map(Cow::into_owned).collect(),
             ips: nominees.is_some().then(Vec::new),
