@@ -41,6 +41,13 @@ fn retry<T>(
     operation()
 }
 
+/// Returns whether the process (`EMFILE`) or the system (`ENFILE`) has no descriptor left. These
+/// numbers are the same on every Unix.
+#[must_use]
+pub fn lacks_descriptors(error: &io::Error) -> bool {
+    cfg!(unix) && matches!(error.raw_os_error(), Some(23 | 24))
+}
+
 /// Renames a file. If that replaces another, the caller must have closed the other one.
 pub fn rename(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<()> {
     retry_in_use(|| fs::rename(&from, &to))

@@ -86,6 +86,31 @@ pub(crate) struct Step {
     pub(crate) draws: u64,
     /// Whether the default of `Replicated::apply` has made this context.
     pub(crate) is_implicit: bool,
+    /// Whether tables store their types, which release 0.1.5 does not.
+    #[cfg_attr(not(feature = "tables"), expect(dead_code))]
+    pub(crate) stores_types: bool,
+    pub(crate) mistake: Option<Box<Mistake>>,
+}
+
+/// A mistake in the schema of tables that has failed a command for the first time.
+#[derive(Clone, Debug)]
+pub(crate) struct Mistake {
+    pub(crate) text: String,
+    /// Whether one program has both of the declarations that conflict.
+    pub(crate) is_on_all_builds: bool,
+}
+
+impl Mistake {
+    /// Returns an error if other nodes may apply the command, so that this node must stop.
+    pub(crate) fn check(&self, has_other_builds: impl FnOnce() -> bool) -> Result<(), String> {
+        if self.is_on_all_builds || !has_other_builds() {
+            return Ok(());
+        }
+        Err(format!(
+            "{}; other nodes run another build, so start this node with theirs",
+            self.text
+        ))
+    }
 }
 
 #[derive(Clone, Debug)]

@@ -37,6 +37,10 @@ pub type Syncer = Box<dyn FnMut() -> Result<u64> + Send>;
 /// [`digest`](Self::digest) fail only that request.
 #[allow(clippy::missing_errors_doc, reason = "stated once for the trait")]
 pub trait Durable: Api + Send {
+    /// Whether this is `Tables`, whose cluster needs an entry from which on they store their types.
+    #[doc(hidden)]
+    const IS_TABLES: bool = false;
+
     /// Returns all records that [`commit`](Self::commit) has stored, as keys and values in any order. The server
     /// calls this at its start, and in the transaction of a restore.
     fn records(&self) -> Result<Vec<(Vec<u8>, Vec<u8>)>>;

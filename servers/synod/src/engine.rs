@@ -206,6 +206,7 @@ impl Engine {
         self.shared.version.store(records.version(), Relaxed);
         let has_format_2 = records.format_2_since().is_some();
         self.shared.has_format_2.store(has_format_2, Relaxed);
+        (self.shared.stores_types).store(records.stores_types(), Relaxed);
         self.shared.clock.store(self.sessions.clock(), Relaxed);
         self.shared.change(|state| state.records = records);
         self.update_isolation();
@@ -281,7 +282,12 @@ impl Engine {
         Ok(encoded)
     }
 
-    fn control(&mut self, index: LogIndex, control: Control, had_begun: bool) -> Result<()> {
+    pub(crate) fn control(
+        &mut self,
+        index: LogIndex,
+        control: Control,
+        had_begun: bool,
+    ) -> Result<()> {
         match control {
             Control::Upgrade { .. } | Control::Checkpoint(..)
                 if self.options.skipped.contains(&index) =>
@@ -308,6 +314,10 @@ impl Engine {
             }
             Control::Tick(served) => {
                 self.shared.lock().records.tick(served);
+                Ok(())
+            }
+            Control::StoreTypes => {
+                self.shared.begin_storing_types(index);
                 Ok(())
             }
             Control::ReadAll => {
@@ -339,7 +349,7 @@ impl Engine {
             step.version = version;
             naming(what(version), || self.app.upgrade(&mut step))?;
         }
-        self.end_step(&step);
+        self.shared.set_timers(&step);
         self.written.add_all();
         self.shared.lock().records.set_version(to);
         self.shared.version.store(to, Relaxed);
@@ -388,7 +398,8 @@ impl Engine {
         let what = || format!("entry {}, command {}", index.0, describe(command));
         let apply = || naming(what, || self.app.apply(command, &mut step));
         let response = self.written.add(self.shared.is_watched(), apply)?;
-        self.end_step(&step);
+        (step.mistake.iter()).try_for_each(|it| naming(what, || self.shared.report(it)))?;
+        self.shared.set_timers(&step);
         if self.options.feed_bytes > 0 {
             let item = records::feed_item(command, &response);
             let limit = self.options.feed_bytes;
@@ -403,14 +414,8 @@ impl Engine {
             index,
             unix_ms: self.sessions.clock(),
             version: self.shared.version(),
+            stores_types: self.shared.stores_types.load(Relaxed),
             ..Step::default()
-        }
-    }
-
-    fn end_step(&self, step: &Step) {
-        for (name, timer) in &step.timers {
-            let records = &mut self.shared.lock().records;
-            records.set_timer(name.as_bytes(), timer.as_ref(), step.unix_ms);
         }
     }
 

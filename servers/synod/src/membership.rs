@@ -24,4 +24,4 @@ pub(crate) use identity::{Peers, Setup, StorageKind, Volume};
 pub(crate) use interface::Bug;
 pub(crate) use interface::{Input, Output, Reply, Report, Step, Stop};
 pub(crate) use lifecycle::Lifecycle;
-pub(crate) use wire_flags::{FORMAT_2, Release};
+pub(crate) use wire_flags::{FORMAT_2, Release, TYPES_OF_TABLES};

@@ -46,16 +46,24 @@
 //! # Ok(server.shutdown().await?) }
 //! ```
 
-// Only `generation`, `journal` and `keyspace` know the engine, apart from the type of its bytes.
+// Only `tree` calls the engine. The other modules use only the type of its bytes.
+mod buffer;
+mod fault;
+mod frozen;
 mod gaps;
 mod generation;
-mod journal;
 mod key;
-mod keyspace;
 mod merge;
+mod migration;
+mod schema;
 mod snapshot;
 mod state;
+mod store;
 mod table;
+#[cfg(test)]
+mod tests;
+mod tree;
+mod upkeep;
 mod view;
 
 use serde::de::DeserializeOwned;
@@ -66,6 +74,12 @@ pub use key::Key;
 pub use state::{Reader, Tables};
 pub use table::Table;
 pub use view::{Transaction, View};
+
+#[cfg(test)]
+thread_local! {
+    /// The entries that the ranges of this thread have stepped over.
+    static STEPS: std::cell::Cell<u64> = const { std::cell::Cell::new(0) };
+}
 
 /// The commands and queries of a service whose state is in tables.
 ///
@@ -136,9 +150,10 @@ pub trait OnTables: Sized + 'static {
 
 /// A failed access to the tables. Pass it on with `?`.
 ///
-/// A key or a value beyond the limits fails on all nodes alike, and only that command. A row that
-/// cannot be read is a fault of this node. In a command, it stops the node, even if `apply` handles
-/// the error.
+/// A key or a value beyond the limits fails on all nodes alike, and only that command. So does a
+/// [mistake in the schema](crate::manual::using::tables#mistakes-in-a-schema), even if `apply` handles
+/// the error. Any other row that cannot be read is a fault of this node. In a command, it stops the
+/// node, again even if `apply` handles the error.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize, thiserror::Error)]
 #[error("{0}")]
 pub struct Error(String);

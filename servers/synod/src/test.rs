@@ -11,4 +11,5 @@ mod timers;
 pub use check::{check, check_durable, check_with};
 pub use cluster::MemoryCluster;
 pub use network::check_network;
+pub use synod_core::machine::Rng;
 pub use timers::{advance, timers};

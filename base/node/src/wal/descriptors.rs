@@ -9,7 +9,9 @@ use std::fs::File;
 use std::io;
 use std::sync::Mutex;
 
-use super::system::{lacks_descriptors, placeholder};
+use synod_store::system::lacks_descriptors;
+
+use super::system::placeholder;
 use crate::sync::lock;
 
 /// The number of reserved descriptors. A busy log, which writes, takes and receives snapshots and

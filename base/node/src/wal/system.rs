@@ -107,9 +107,3 @@ pub(super) fn is_unsyncable(error: &io::Error) -> bool {
 pub(super) fn placeholder() -> Option<File> {
     cfg!(unix).then(|| File::open("/dev/null").ok())?
 }
-
-/// Returns whether the process (`EMFILE`) or the system (`ENFILE`) has no descriptor left. These
-/// numbers are the same on every Unix.
-pub(super) fn lacks_descriptors(error: &io::Error) -> bool {
-    cfg!(unix) && matches!(error.raw_os_error(), Some(23 | 24))
-}

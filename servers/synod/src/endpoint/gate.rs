@@ -20,7 +20,7 @@ use crate::builtin::Addressed;
 use crate::encoding::{decode, failure, may_have_nested_option, reading, variant, variants};
 use crate::engine::{Control, Shared};
 use crate::failure::{UPGRADE_MEMBER, UPGRADE_MEMBERS, as_text};
-use crate::membership::{Lifecycle, Release, View};
+use crate::membership::{Lifecycle, Release, TYPES_OF_TABLES, View, without_service};
 use crate::runtime::{Runtime, lock};
 use crate::wire::{ATTEMPT, SLOW_SYNCS};
 
@@ -58,6 +58,8 @@ pub(crate) struct Gate {
     pub(crate) has_time: AtomicBool,
     /// The end of the wait for that time, because peers of earlier releases never tell theirs.
     pub(crate) time_deadline: OnceLock<Instant>,
+    /// Whether this node has tables, and has not proposed that they store their types.
+    pub(crate) owes_types: AtomicBool,
     /// The queue for members of other builds. Each entry belongs to a request under way.
     pub(crate) questions: mpsc::UnboundedSender<Question>,
     pub(crate) doors: Doors,
@@ -152,6 +154,36 @@ impl Gate {
         })
     }
 
+    /// Returns whether this node has tables that do not store their types yet. A witness knows only
+    /// of its own proposal.
+    pub(crate) fn lacks_types(&self) -> bool {
+        self.owes_types.load(Relaxed) && !self.engine.stores_types.load(Relaxed)
+    }
+
+    /// Lets tables store their types once all members can. A member with release 0.1.5 would apply a
+    /// command that the others fail for its types.
+    async fn store_types(&self) {
+        let all_can =
+            || without_service(&lock(&self.lifecycle).contacts, TYPES_OF_TABLES).is_none();
+        // The announcement of a founder follows its link, and the first rows should have types.
+        let deadline = self.runtime.now() + GOSSIP;
+        while !self.engine.has_begun() && !all_can() && self.runtime.now() < deadline {
+            self.runtime.sleep(GOSSIP / 50).await;
+        }
+        let is_done = all_can() && self.propose_timeless(&Control::StoreTypes).await;
+        self.owes_types.fetch_and(!is_done, Relaxed);
+    }
+
+    /// Proposes a control without a time, because the first entry with one must set the version.
+    async fn propose_timeless(&self, control: &Control) -> bool {
+        let entry = control.call().into_command(0).expect("it is a command");
+        let proposal = self.node.propose(entry.to_bytes());
+        matches!(
+            timeout(&self.runtime, SLOW_SYNCS, proposal).await,
+            Ok(Ok(_))
+        )
+    }
+
     /// Subscribes to the [`Changes`] of a watched query.
     pub(super) fn changes(&self, query: &Bytes) -> Option<BoxStream<'static, ()>> {
         #[cfg(feature = "lock")]
@@ -244,22 +276,20 @@ impl Gate {
         (next > cluster).then_some(Control::Upgrade { common, first })
     }
 
-    /// Raises the version of the cluster as far as the members allow, after its origin.
+    /// Raises the version of the cluster as far as the members allow, after its origin and the
+    /// start of types in tables.
     pub(crate) async fn raise(&self) -> Result<(), String> {
         // Such a node knows neither, and would take its cluster for a new one.
         if self.engine.database.is_lost() {
             return Ok(());
         }
-        if let Some(origin) = self.engine.missing_origin() {
-            // Without a time, because the first entry with one must set the version.
-            let entry = origin.call().into_command(0).expect("it is a command");
-            let proposal = self.node.propose(entry.to_bytes());
-            if !matches!(
-                timeout(&self.runtime, SLOW_SYNCS, proposal).await,
-                Ok(Ok(_))
-            ) {
-                return Err("no leader has committed the origin".into());
-            }
+        if let Some(origin) = self.engine.missing_origin()
+            && !self.propose_timeless(&origin).await
+        {
+            return Err("no leader has committed the origin".into());
+        }
+        if self.lacks_types() {
+            self.store_types().await;
         }
         if self.upgrade().is_none() {
             return Ok(());

@@ -45,6 +45,8 @@ pub(crate) enum Control {
     ReadAll,
     /// Raises the served time of the leases to this number of ms.
     Tick(u64),
+    /// Lets tables store their types from here on, and so fail commands that use other types.
+    StoreTypes,
 }
 
 /// The transfer of a state from a donor to a receiver.
@@ -90,6 +92,7 @@ synod_core::codec! {
         8 => Restored(restore),
         9 => ReadAll,
         10 => Tick(served),
+        11 => StoreTypes,
     };
 }
 

@@ -140,6 +140,9 @@ impl Engine {
                 // A database has committed the replay, and would continue from it at the next start.
                 self.shared.lock().records.set_contradicted(Some(index));
                 self.commit(index)?;
+                if self.shared.database.has_syncer() {
+                    self.shared.database.sync()?;
+                }
                 return Err(refusal(index).into());
             }
             if !std::mem::replace(&mut self.history.has_warned, true) {

@@ -6,6 +6,7 @@
 //! |---|---|
 //! | `v` | the version of the cluster |
 //! | `e` | the entry from which on the cluster has format 2, which releases up to 0.1.4 refuse |
+//! | `y` | none: tables store their types |
 //! | `b` | the last entry that no later node may replay (an upgrade, or a skipped entry), and the version then |
 //! | `o` | the origin of this database, until other nodes are known to have its content |
 //! | `O` | the origin of the cluster |
@@ -55,6 +56,14 @@ impl Records {
 
     pub(super) fn begin_format_2(&mut self, index: LogIndex) {
         self.set(b"e".into(), Some(index.to_bytes()));
+    }
+
+    pub(super) fn stores_types(&self) -> bool {
+        self.all.contains_key(&b"y"[..])
+    }
+
+    pub(super) fn begin_storing_types(&mut self) {
+        self.set(b"y".into(), Some(Bytes::new()));
     }
 
     pub(crate) fn last_old(&self) -> LogIndex {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering::Relaxed};
 use std::sync::mpsc::{Receiver, SyncSender};
-use std::sync::{Arc, Mutex, MutexGuard, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, Weak};
 use std::task::{Poll, Waker};
 use std::time::{Duration, Instant};
 
@@ -17,6 +17,7 @@ use super::database::Database;
 use super::origin::Origin;
 use super::records::Records;
 use super::watches::Watches;
+use crate::api::{Mistake, Step};
 use crate::builtin::Services;
 use crate::durable;
 use crate::runtime::lock;
@@ -31,6 +32,10 @@ pub(crate) struct Shared {
     pub(super) version: AtomicU32,
     /// Whether the records have format 2. The transport asks before each message.
     pub(super) has_format_2: AtomicBool,
+    /// Whether tables store their types. Each command asks.
+    pub(crate) stores_types: AtomicBool,
+    /// Returns whether a member may run another build, once the node runs.
+    pub(crate) has_other_builds: OnceLock<Box<dyn Fn() -> bool + Send + Sync>>,
     /// The latest time of an applied entry, in ms since the Unix epoch.
     pub(super) clock: AtomicU64,
     /// The last entry that has run a command or an upgrade, or else the one that a database had stored.
@@ -50,7 +55,7 @@ pub(crate) struct Shared {
     pub(super) services: Mutex<Services>,
     /// The watches of lock clients, which the services wake.
     #[cfg(feature = "lock")]
-    pub(crate) lock_watches: std::sync::OnceLock<synod_lock::backend::Wakeups>,
+    pub(crate) lock_watches: OnceLock<synod_lock::backend::Wakeups>,
     state: Mutex<State>,
 }
 
@@ -182,8 +187,12 @@ pub(crate) enum News {
     },
     /// The cluster has format 2 from this entry on.
     Format2(LogIndex),
+    /// Tables store their types from this entry on.
+    Types(LogIndex),
     Skipped(LogIndex),
     Warning(String),
+    /// A command has failed by this mistake in the schema of tables.
+    Mistake(String),
     Compared(Verification),
     Isolation {
         is_isolated: bool,
@@ -207,6 +216,27 @@ impl Shared {
 
     pub(crate) fn has_format_2(&self) -> bool {
         self.has_format_2.load(Relaxed)
+    }
+
+    pub(super) fn set_timers(&self, step: &Step) {
+        for (name, timer) in &step.timers {
+            let records = &mut self.lock().records;
+            records.set_timer(name.as_bytes(), timer.as_ref(), step.unix_ms);
+        }
+    }
+
+    pub(super) fn begin_storing_types(&self, index: LogIndex) {
+        if !self.stores_types.swap(true, Relaxed) {
+            self.lock().records.begin_storing_types();
+            self.tell(News::Types(index));
+        }
+    }
+
+    /// Warns of a mistake in a schema, or returns the error with which it stops the node.
+    pub(super) fn report(&self, mistake: &Mistake) -> durable::Result<()> {
+        mistake.check(|| self.has_other_builds.get().is_some_and(|ask| ask()))?;
+        self.tell(News::Mistake(mistake.text.clone()));
+        Ok(())
     }
 
     pub(crate) fn clock(&self) -> u64 {

@@ -20,6 +20,9 @@ const OPERATOR: &str = "#init";
 /// The name under which a node announces, as if it were a service, that it supports format 2.
 pub(crate) const FORMAT_2: &str = "format 2";
 
+/// The name under which a node announces that its tables can store their types.
+pub(crate) const TYPES_OF_TABLES: &str = "types of tables";
+
 /// The names with which a waiting node would found a cluster. The default is that of a node that
 /// does not wait.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]

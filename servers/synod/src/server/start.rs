@@ -41,6 +41,7 @@ use crate::encoding::{decode_state, encode_state};
 use crate::endpoint::Rules;
 use crate::engine::{App, OnDisk, Raw};
 use crate::error::StartError;
+use crate::membership::TYPES_OF_TABLES;
 use crate::replicated::{Replicated, Typed};
 use checked::Checked;
 use joined::Joined;
@@ -84,7 +85,11 @@ impl ServerBuilder {
     /// As for [`start`](Self::start).
     pub async fn start_durable<D: Durable>(mut self, database: D) -> Result<Server<D>, StartError> {
         self.adjust_protocols.insert(0, Box::new(Builders::frugal));
-        host(self, Box::new(OnDisk(database)), Rules::of::<D>()).await
+        let mut rules = Rules::of::<D>();
+        if D::IS_TABLES {
+            rules.release.add_service(TYPES_OF_TABLES);
+        }
+        host(self, Box::new(OnDisk(database)), rules).await
     }
 
     /// Starts the server with a state machine over bytes, which has its own encoding and snapshots. The server adds

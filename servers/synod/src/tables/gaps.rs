@@ -1,181 +1,121 @@
 //! Ranges of keys that are known to have no row.
 //!
-//! The engine keeps the keys of removed rows until a compaction, and a range steps over each of them.
+//! The files keep the keys of removed rows until a compaction, and a range steps over each of them.
 //! Without gaps, taking the first row of a queue would cost as much as all rows that were taken before.
+//! Gaps change no result, and a node may forget any of them.
 
-use std::cmp;
 use std::collections::BTreeMap;
-use std::ops::Range;
-use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::ops::{Bound, Range};
+use std::sync::Arc;
 
-use fjall::Slice;
+use lsm_tree::Slice;
 
-use super::merge::{End, Row};
-use crate::runtime::lock;
+/// The most memory of a set of gaps, which holds about 20,000 with short keys.
+const MOST_BYTES: usize = 2 << 20;
 
-/// The most gaps. Each commit copies them.
-const GAPS: usize = 64;
+/// The memory of a gap in addition to its keys.
+const OVERHEAD: usize = 64;
 
-/// The time of a search from which its gap is worth keeping. No result depends on it.
-const SLOW: Duration = Duration::from_micros(if cfg!(debug_assertions) { 0 } else { 50 });
-
-/// The gaps in the rows of one commit. The latest comes last.
+/// A set of gaps that do not touch. A clone is cheap until one of the two changes.
 #[derive(Clone, Default)]
-pub(super) struct Gaps(Arc<Mutex<Vec<Gap>>>);
-
-/// The keys between one end of a range and its nearest row.
-#[derive(Clone)]
-struct Gap {
-    side: End,
-    keys: Range<Slice>,
+pub(super) struct Gaps {
+    /// The end of each gap, by its start.
+    ends: Arc<BTreeMap<Slice, Slice>>,
+    bytes: usize,
 }
 
 impl Gaps {
-    /// Returns the gaps of the next commit, which has these writes.
-    pub(super) fn after(&self, writes: &BTreeMap<Vec<u8>, Option<Slice>>) -> Self {
-        let mut gaps = lock(&self.0).clone();
-        for gap in &mut gaps {
-            let within = writes.range(gap.keys.start.to_vec()..gap.keys.end.to_vec());
-            let mut inserted = within.filter(|(_, value)| value.is_some());
-            if let Some((key, _)) = gap.side.take(&mut inserted) {
-                gap.stop_at(key);
+    /// Takes note that `keys` has no row. Returns the whole gap around it.
+    pub(super) fn add(&mut self, mut keys: Range<Slice>) -> Range<Slice> {
+        while let Some(near) = self.last_from(&keys.end).filter(|it| it.end >= keys.start) {
+            if near.start <= keys.start && near.end >= keys.end {
+                return near;
             }
+            self.remove(&near);
+            keys = keys.start.min(near.start)..keys.end.max(near.end);
         }
-        Self(Arc::new(Mutex::new(gaps)))
+        self.insert(keys.clone());
+        keys
     }
 
-    /// Returns the rows of a range. `read` gets that range without the gaps at its ends.
-    pub(super) fn skip<I>(
-        &self,
-        keys: Range<Vec<u8>>,
-        read: impl FnOnce(Range<Vec<u8>>) -> I,
-    ) -> Rows<I> {
-        let mut rest = keys.clone();
-        for gap in lock(&self.0).iter().filter(|gap| gap.borders(&keys)) {
-            match gap.side {
-                End::Front => rest.start = cmp::min(&*gap.keys.end, &*rest.end).into(),
-                End::Back => rest.end = cmp::max(&*gap.keys.start, &*rest.start).into(),
-            }
-        }
-        Rows {
-            rows: read(rest),
-            untouched: Some((self.clone(), keys)),
+    pub(super) fn covers(&self, keys: &Range<Slice>) -> bool {
+        (self.last_from(&keys.start)).is_some_and(|it| it.end >= keys.end)
+    }
+
+    /// Takes note that `key` may have a row.
+    pub(super) fn cut(&mut self, key: &[u8]) {
+        if let Some(gap) = self.last_from(key).filter(|it| *key < *it.end) {
+            self.remove(&gap);
+            self.insert(gap.start..key.into());
+            self.insert([key, &[0]].concat().into()..gap.end);
         }
     }
 
-    fn add(&self, side: End, keys: Range<Vec<u8>>, nearest: Option<&Row>) {
-        let gaps = &mut *lock(&self.0);
-        gaps.retain(|gap| gap.side != side || !gap.borders(&keys));
-        let keys = keys.start.into()..keys.end.into();
-        let mut gap = Gap { side, keys };
-        if let Some((key, _)) = nearest {
-            gap.stop_at(key);
+    pub(super) fn iter(&self) -> impl Iterator<Item = Range<Slice>> {
+        (self.ends.iter()).map(|(start, end)| start.clone()..end.clone())
+    }
+
+    /// Returns the last gap that starts at or before `key`.
+    fn last_from(&self, key: &[u8]) -> Option<Range<Slice>> {
+        let earlier = (Bound::Unbounded, Bound::Included(key));
+        let (start, end) = self.ends.range::<[u8], _>(earlier).next_back()?;
+        Some(start.clone()..end.clone())
+    }
+
+    fn insert(&mut self, gap: Range<Slice>) {
+        if self.bytes > MOST_BYTES {
+            let forgotten = Vec::from_iter(self.iter().step_by(2));
+            forgotten.iter().for_each(|it| self.remove(it));
         }
-        gaps.push(gap);
-        gaps.drain(..gaps.len().saturating_sub(GAPS));
+        if !gap.is_empty() {
+            self.bytes += size(&gap);
+            Arc::make_mut(&mut self.ends).insert(gap.start, gap.end);
+        }
+    }
+
+    fn remove(&mut self, gap: &Range<Slice>) {
+        self.bytes -= size(gap);
+        Arc::make_mut(&mut self.ends).remove(&gap.start);
     }
 }
 
-impl Gap {
-    fn borders(&self, range: &Range<Vec<u8>>) -> bool {
-        match self.side {
-            End::Front => *self.keys.start == *range.start,
-            End::Back => *self.keys.end == *range.end,
-        }
-    }
-
-    /// Excludes the key of a row and all beyond it. A copy keeps no block of the engine in memory.
-    fn stop_at(&mut self, key: &[u8]) {
-        match self.side {
-            End::Front => self.keys.end = key.into(),
-            End::Back => self.keys.start = [key, &[0]].concat().into(),
-        }
-    }
-}
-
-/// The rows of a range, which take note of the gap before the first one that is taken.
-pub(super) struct Rows<I> {
-    rows: I,
-    /// The range, until a row is taken from either end.
-    untouched: Option<(Gaps, Range<Vec<u8>>)>,
-}
-
-impl<E, I: DoubleEndedIterator<Item = Result<Row, E>>> Rows<I> {
-    fn next_from(&mut self, side: End) -> Option<I::Item> {
-        let Some((gaps, keys)) = self.untouched.take() else {
-            return side.take(&mut self.rows);
-        };
-        let began = Instant::now();
-        let nearest = side.take(&mut self.rows).transpose();
-        if let (Ok(row), true) = (&nearest, began.elapsed() >= SLOW) {
-            gaps.add(side, keys, row.as_ref());
-        }
-        nearest.transpose()
-    }
-}
-
-impl<E, I: DoubleEndedIterator<Item = Result<Row, E>>> Iterator for Rows<I> {
-    type Item = I::Item;
-
-    fn next(&mut self) -> Option<I::Item> {
-        self.next_from(End::Front)
-    }
-}
-
-impl<E, I: DoubleEndedIterator<Item = Result<Row, E>>> DoubleEndedIterator for Rows<I> {
-    fn next_back(&mut self) -> Option<I::Item> {
-        self.next_from(End::Back)
-    }
+fn size(gap: &Range<Slice>) -> usize {
+    OVERHEAD + gap.start.len() + gap.end.len()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// Takes a first row with this key, and returns the key at which the search has begun.
-    fn search(gaps: &Gaps, first: u8) -> u8 {
-        let mut start = 0;
-        let rows = gaps.skip(vec![0]..vec![9], |keys| {
-            start = keys.start[0];
-            std::iter::once_with(|| {
-                std::thread::sleep(SLOW);
-                Ok::<Row, ()>((vec![first].into(), Slice::empty()))
-            })
-        });
-        assert_eq!(rows.count(), 1);
-        start
+    fn keys(numbers: Range<u32>) -> Range<Slice> {
+        numbers.start.to_be_bytes().into()..numbers.end.to_be_bytes().into()
     }
 
     #[test]
-    fn a_search_begins_at_the_former_first_row_unless_an_earlier_one_is_inserted() {
-        let gaps = Gaps::default();
-        assert_eq!(search(&gaps, 5), 0);
-        let removed = gaps.after(&[(vec![2], None), (vec![5], None)].into());
-        assert_eq!(search(&removed, 6), 5);
-        let inserted = removed.after(&[(vec![3], Some(Slice::empty()))].into());
-        assert_eq!([search(&inserted, 3), search(&gaps, 5)], [3, 5]);
+    fn gaps_that_touch_become_one_and_a_row_splits_them() {
+        let mut gaps = Gaps::default();
+        gaps.add(keys(1..3));
+        gaps.add(keys(5..7));
+        gaps.add(keys(8..9));
+        let earlier = gaps.clone();
+        assert_eq!(gaps.add(keys(3..6)), keys(1..7));
+        assert_eq!(gaps.add(keys(2..4)), keys(1..7));
+
+        for key in [0_u32, 4, 7, 9] {
+            gaps.cut(&key.to_be_bytes());
+        }
+        let after = Slice::from([0, 0, 0, 4, 0])..keys(0..7).end;
+        assert_eq!(Vec::from_iter(gaps.iter()), [keys(1..4), after, keys(8..9)]);
+        assert_eq!(Vec::from_iter(earlier.iter()), [1..3, 5..7, 8..9].map(keys));
     }
 
     #[test]
-    fn a_search_from_the_back_begins_at_the_former_last_row_unless_a_later_one_is_inserted() {
-        let search = |gaps: &Gaps, last: u8| {
-            let mut end = Vec::new();
-            let mut rows = gaps.skip(vec![0]..vec![9], |keys| {
-                end = keys.end;
-                std::iter::once_with(|| {
-                    std::thread::sleep(SLOW);
-                    Ok::<Row, ()>((vec![last].into(), Slice::empty()))
-                })
-            });
-            assert!(rows.next_back().is_some());
-            end
-        };
-        let gaps = Gaps::default();
-        assert_eq!(search(&gaps, 5), [9]);
-        let removed = gaps.after(&[(vec![5], None), (vec![7], None)].into());
-        assert_eq!(search(&removed, 4), [5, 0]);
-        let rows = [6, 7].map(|key| (vec![key], Some(Slice::empty())));
-        assert_eq!(search(&removed.after(&rows.into()), 7), [7, 0]);
+    fn the_memory_of_gaps_is_bounded() {
+        let mut gaps = Gaps::default();
+        for start in (0..200_000).step_by(2) {
+            gaps.add(keys(start..start + 1));
+        }
+        let bytes: usize = gaps.iter().map(|it| size(&it)).sum();
+        assert!((MOST_BYTES / 3..MOST_BYTES + 100).contains(&bytes));
     }
 }

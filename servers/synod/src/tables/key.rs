@@ -7,8 +7,15 @@
 //! | an array of bytes | the bytes |
 //! | a tuple | its parts |
 
+use std::fmt::Write as _;
+
 use bytes::Bytes;
 use synod_core::{LogIndex, NodeId};
+
+use super::schema::UNKNOWN;
+
+/// The type of strings and of bytes, which are stored alike.
+const BYTES: &str = "bytes,";
 
 /// The key of a [`Table`](super::Table). The rows of a table have the order of their keys.
 ///
@@ -28,6 +35,10 @@ use synod_core::{LogIndex, NodeId};
 ///     fn read(input: &mut &[u8]) -> Option<Self> {
 ///         u64::read(input).map(Self)
 ///     }
+///
+///     fn write_type(out: &mut String) {
+///         u64::write_type(out);
+///     }
 /// }
 /// ```
 pub trait Key: Sized {
@@ -37,6 +48,13 @@ pub trait Key: Sized {
 
     /// Reads a key from the front of `input`, and leaves the rest there.
     fn read(input: &mut &[u8]) -> Option<Self>;
+
+    /// Appends the stored type, by calling this function for each key that represents this one. A
+    /// table [refuses keys of another type](crate::manual::using::tables#mistakes-in-a-schema). With
+    /// the default, it accepts any type in place of this key and of the parts after it.
+    fn write_type(out: &mut String) {
+        out.push_str(UNKNOWN);
+    }
 }
 
 impl<const N: usize> Key for [u8; N] {
@@ -46,6 +64,10 @@ impl<const N: usize> Key for [u8; N] {
 
     fn read(input: &mut &[u8]) -> Option<Self> {
         input.split_off(..N)?.try_into().ok()
+    }
+
+    fn write_type(out: &mut String) {
+        _ = write!(out, "[u8; {N}],");
     }
 }
 
@@ -58,6 +80,10 @@ macro_rules! integers {
 
             fn read(input: &mut &[u8]) -> Option<Self> {
                 Some(Self::from_be_bytes(Key::read(input)?) ^ Self::MIN)
+            }
+
+            fn write_type(out: &mut String) {
+                out.push_str(concat!(stringify!($type), ","));
             }
         }
     )*};
@@ -91,6 +117,10 @@ impl Key for Vec<u8> {
             }
         }
     }
+
+    fn write_type(out: &mut String) {
+        out.push_str(BYTES);
+    }
 }
 
 impl Key for Bytes {
@@ -101,6 +131,10 @@ impl Key for Bytes {
     fn read(input: &mut &[u8]) -> Option<Self> {
         Vec::read(input).map(Self::from)
     }
+
+    fn write_type(out: &mut String) {
+        out.push_str(BYTES);
+    }
 }
 
 impl Key for String {
@@ -110,6 +144,10 @@ impl Key for String {
 
     fn read(input: &mut &[u8]) -> Option<Self> {
         Self::from_utf8(Vec::read(input)?).ok()
+    }
+
+    fn write_type(out: &mut String) {
+        out.push_str(BYTES);
     }
 }
 
@@ -122,6 +160,10 @@ macro_rules! numbers {
 
             fn read(input: &mut &[u8]) -> Option<Self> {
                 u64::read(input).map(Self)
+            }
+
+            fn write_type(out: &mut String) {
+                u64::write_type(out);
             }
         }
     )*};
@@ -138,6 +180,10 @@ impl<K> Key for synod_id::Id<K> {
     fn read(input: &mut &[u8]) -> Option<Self> {
         u64::read(input)?.try_into().ok()
     }
+
+    fn write_type(out: &mut String) {
+        u64::write_type(out);
+    }
 }
 
 macro_rules! tuple {
@@ -150,6 +196,10 @@ macro_rules! tuple {
 
             fn read(input: &mut &[u8]) -> Option<Self> {
                 Some(($($part::read(input)?,)*))
+            }
+
+            fn write_type(out: &mut String) {
+                $($part::write_type(out);)*
             }
         }
     };
@@ -180,6 +230,10 @@ mod tests {
         assert_eq!(bytes(&key), b"\0\x01\x7f\xfea\0\xffb\0\0\x07\x07");
         assert_eq!(bytes(&(Bytes::new(), ())), b"\0\0");
         assert_eq!(bytes(&LogIndex(9)), b"\0\0\0\0\0\0\0\x09");
+
+        let mut parts = String::new();
+        <((u16, i16), String, [u8; 2], (Bytes, (), LogIndex))>::write_type(&mut parts);
+        assert_eq!(parts, "u16,i16,bytes,[u8; 2],bytes,u64,");
     }
 
     fn assert_order<K: Key + Ord + Debug>(draw: impl Fn(&mut Rng) -> K) {

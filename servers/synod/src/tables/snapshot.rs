@@ -5,11 +5,12 @@
 
 use std::io::{self, Read, Write};
 
-use fjall::Slice;
+use lsm_tree::Slice;
 
-use super::generation::Fault;
-use super::keyspace::{Frozen, HEAD, Store};
+use super::fault::Fault;
+use super::frozen::{Frozen, HASH_BYTES, HEAD};
 use super::merge::Row;
+use super::store::Store;
 use super::table::MAX_KEY_BYTES;
 use crate::durable::Result;
 
@@ -49,7 +50,12 @@ pub(super) fn read(input: &mut dyn Read, store: &Store) -> Result<Frozen> {
             return Err("the snapshot of the tables has an invalid key".into());
         }
         last = key.clone();
-        Ok(Some((key, read_part(input)?)))
+        let value = read_part(input)?;
+        // The files would take an empty value for a removed row.
+        if value.len() < HASH_BYTES {
+            return Err("the snapshot of the tables has an invalid value".into());
+        }
+        Ok(Some((key, value)))
     };
     let rows = store.fill(std::iter::from_fn(|| next().transpose()))?;
     if rows.totals.digest != u64::from_le_bytes(read_array(input)?) {

@@ -10,12 +10,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::generation::Fault;
-use super::keyspace::Store;
+use super::fault::Fault;
 use super::merge::Row;
+use super::schema::{Declaration, Writers};
+use super::store::{Store, UNIT_BYTES};
 use super::table::MAX_KEY_BYTES;
 use super::{Error, OnTables, Transaction, View, snapshot};
-use crate::api::{Api, Context};
+use crate::api::{Api, Context, Mistake};
 use crate::durable::{self, Durable, Export, Result, Syncer};
 use crate::error::StartError;
 use crate::runtime::fresh_seed;
@@ -29,10 +30,12 @@ const VIEWS: usize = 4;
 /// [they are its snapshot](crate::manual::using::durable#the-database-as-the-snapshot).
 pub struct Tables<S> {
     transaction: Option<Transaction>,
-    store: Arc<Store>,
+    pub(super) store: Arc<Store>,
     /// Not 0 once a pass over all rows has found damage. All digests then differ from those of other nodes,
     /// until a restore replaces the rows.
     damage: Arc<AtomicU64>,
+    /// The declarations that have inserted rows, between two transactions.
+    writers: Writers,
     service: PhantomData<fn() -> S>,
 }
 
@@ -42,12 +45,17 @@ pub struct Reader(Weak<Store>);
 
 impl<S: OnTables> Tables<S> {
     /// Opens the tables in a directory of their own, which is created if it is missing. This blocks.
+    /// The first call on the tables of release 0.1.5 [copies them](crate::manual::releases).
     ///
     /// # Errors
     ///
     /// The directory cannot be written, another process uses it, or its files are damaged.
     pub fn open(directory: impl AsRef<Path>) -> std::result::Result<Self, Error> {
-        let path = directory.as_ref();
+        Self::with_unit(directory.as_ref(), UNIT_BYTES)
+    }
+
+    /// Opens the tables with buffers and files of another size.
+    pub(super) fn with_unit(path: &Path, unit_bytes: u64) -> std::result::Result<Self, Error> {
         let failed = |why| {
             Error(format!(
                 "cannot open the tables in {}: {why}",
@@ -56,8 +64,9 @@ impl<S: OnTables> Tables<S> {
         };
         Ok(Self {
             transaction: None,
-            store: Arc::new(Store::open(path).map_err(failed)?),
+            store: Arc::new(Store::open(path, unit_bytes).map_err(failed)?),
             damage: Arc::default(),
+            writers: Writers::new(),
             service: PhantomData,
         })
     }
@@ -68,21 +77,15 @@ impl<S: OnTables> Tables<S> {
         Reader(Arc::downgrade(&self.store))
     }
 
-    /// Returns the digest and all rows. Reading them takes note of damage.
-    fn read_all(
-        &self,
-    ) -> (
-        u64,
-        impl Iterator<Item = std::result::Result<Row, Fault>> + use<S>,
-    ) {
-        let (frozen, damage) = (self.store.freeze(), Arc::clone(&self.damage));
-        let note = move |row: &_| {
+    /// Returns a function that takes note of the damage which a pass over all rows meets.
+    fn noting_damage(&self) -> impl Fn(&std::result::Result<Row, Fault>) + use<S> {
+        let damage = Arc::clone(&self.damage);
+        move |row| {
             if let Err(why @ Fault::Damaged(_)) = row {
                 tracing::error!(target: "synod", "{why}");
                 damage.store(fresh_seed() | 1, Relaxed);
             }
-        };
-        (frozen.totals.digest, frozen.into_rows().inspect(note))
+        }
     }
 
     fn transaction(&mut self) -> Result<&mut Transaction> {
@@ -133,6 +136,8 @@ impl<S: OnTables> Api for Tables<S> {
 }
 
 impl<S: OnTables> Durable for Tables<S> {
+    const IS_TABLES: bool = true;
+
     fn records(&self) -> Result<Vec<(Vec<u8>, Vec<u8>)>> {
         Ok(self.store.records()?)
     }
@@ -143,14 +148,22 @@ impl<S: OnTables> Durable for Tables<S> {
     }
 
     fn begin(&mut self) -> Result<()> {
-        self.transaction = Some(Transaction::new(self.store.freeze()));
+        let writers = std::mem::take(&mut self.writers);
+        self.transaction = Some(Transaction::new(self.store.freeze(), writers));
         Ok(())
     }
 
     fn apply(&mut self, command: S::Command, cx: &mut Context<Self>) -> Result<Self::Response> {
         let (tx, timers) = (self.transaction()?, cx.step.timers.len());
+        tx.stores_types = cx.step.stores_types;
         let response = S::apply(tx, command, cx);
         tx.check()?;
+        if let Some((table, why)) = tx.view.mistake.take() {
+            tx.roll_back();
+            cx.step.timers.truncate(timers);
+            on_mistake(tx, &table, &why, cx)?;
+            return Ok(Err(why.into()));
+        }
         let response = response.and_then(|it| Ok(check_timers(cx).map(|()| it)?));
         if response.is_ok() {
             tx.keep();
@@ -163,15 +176,18 @@ impl<S: OnTables> Durable for Tables<S> {
 
     fn upgrade(&mut self, cx: &mut Context<Self>) -> Result<()> {
         let tx = self.transaction()?;
+        tx.stores_types = cx.step.stores_types;
         S::upgrade(tx, cx)?;
-        tx.check()?;
+        tx.check_all()?;
         tx.keep();
         Ok(check_timers(cx)?)
     }
 
     fn commit(&mut self, records: &[(Vec<u8>, Option<Bytes>)]) -> Result<()> {
         let tx = self.transaction.take().ok_or("no transaction has begun")?;
-        Ok(self.store.commit(tx.view.stored, tx.view.writes, records)?)
+        self.writers = tx.writers;
+        let (base, writes, found) = tx.view.into_parts();
+        Ok(self.store.commit(base, writes, &found, records)?)
     }
 
     fn query(&self, query: &S::Query) -> Result<S::Answer> {
@@ -195,23 +211,30 @@ impl<S: OnTables> Durable for Tables<S> {
         if self.damage.load(Relaxed) != 0 {
             return Err("the tables of this node are damaged".into());
         }
-        let (digest, rows) = self.read_all();
-        Ok(Box::new(move |out| snapshot::write(rows, digest, out)))
+        // After a crash, files that end before the node's snapshot would need a whole restore.
+        self.store.shared.tell(|state| state.wants_flush = true);
+        let (mut pass, note) = (self.store.freeze().into_pass(), self.noting_damage());
+        let digest = pass.totals.digest;
+        Ok(Box::new(move |out| {
+            snapshot::write(pass.rows().inspect(note), digest, out)
+        }))
     }
 
     fn restore(&mut self, input: &mut dyn Read) -> Result<()> {
         // An earlier restore in this transaction has the same directory.
         self.begin()?;
-        self.transaction = Some(Transaction::new(snapshot::read(input, &self.store)?));
+        let rows = snapshot::read(input, &self.store)?;
+        self.transaction = Some(Transaction::new(rows, Writers::new()));
         // A pass over the old rows may still be under way.
         self.damage = Arc::default();
         Ok(())
     }
 
     fn digest(&self) -> Result<Export> {
-        let ((digest, mut rows), damage) = (self.read_all(), Arc::clone(&self.damage));
+        let (mut pass, note) = (self.store.freeze().into_pass(), self.noting_damage());
+        let (digest, damage) = (pass.totals.digest, Arc::clone(&self.damage));
         Ok(Box::new(move |out| {
-            match rows.find_map(std::result::Result::err) {
+            match pass.rows().inspect(note).find_map(std::result::Result::err) {
                 None | Some(Fault::Damaged(_)) => {
                     Ok(out.write_all(&(digest ^ damage.load(Relaxed)).to_le_bytes())?)
                 }
@@ -229,7 +252,40 @@ impl<S: OnTables> Durable for Tables<S> {
 fn answer<S: OnTables>(store: &Store, query: &S::Query) -> Result<S::Answer> {
     let view = View::new(store.freeze());
     let answer = S::query(&view, query);
-    Ok(view.check().and(answer)?)
+    let answer = view.check_all().and(answer);
+    let (base, _, found) = view.into_parts();
+    store.keep_gaps(&base, &found);
+    Ok(answer?)
+}
+
+/// Decides whether a mistake in the schema may fail its command, which is right only if it does so
+/// on all nodes. Otherwise this returns an error, which stops the node.
+///
+/// | case | the other nodes | so |
+/// |---|---|---|
+/// | the declaration has failed a command before | have it, too | the command fails |
+/// | this program has inserted through another declaration | have two tables of one name, too | the command fails |
+/// | otherwise, the cluster has an earlier version | may apply the command with the earlier types | the node stops |
+/// | otherwise | have the same types if they have the same build | the engine decides |
+fn on_mistake<S: OnTables>(
+    tx: &mut Transaction,
+    table: &Declaration,
+    why: &Error,
+    cx: &mut Context<Tables<S>>,
+) -> Result<()> {
+    let Some(types) = table.as_mistaken(tx.types(table)) else {
+        return Ok(());
+    };
+    let is_other = |(name, rust): &(&str, &str)| *name == table.table && *rust != table.rust;
+    let mistake = Mistake {
+        text: why.to_string(),
+        is_on_all_builds: tx.writers.iter().any(is_other),
+    };
+    mistake.check(|| cx.version() < S::VERSION)?;
+    tx.write(&table.row_key(), Some(types));
+    tx.keep();
+    cx.step.mistake = Some(Box::new(mistake));
+    Ok(())
 }
 
 /// Refuses a timer whose name the engine could not store, as a part of the key of its record.

@@ -3,39 +3,73 @@
 use std::collections::BTreeMap;
 use std::fmt::{self, Display};
 use std::ops::{Deref, Range};
-use std::sync::OnceLock;
+use std::sync::{Mutex, OnceLock};
+use std::{cmp, iter};
 
-use fjall::Slice;
+use lsm_tree::Slice;
 
 use super::Error;
-use super::keyspace::{Frozen, Writes};
-use super::merge::{Merged, Row};
+use super::fault::patiently;
+use super::frozen::Frozen;
+use super::gaps::Gaps;
+use super::merge::{End, Entries, Row, Writes, overlay};
+use super::schema::{Declaration, Types, Writers};
+use crate::runtime::lock;
 use crate::watch;
+
+/// The consecutive removed keys that are worth a gap. A jump over a gap costs about as much.
+const GAP_KEYS: u32 = 16;
 
 /// All tables between two commands. The methods of [`Table`](super::Table) read it.
 ///
-/// A view does not change. While it exists, the node keeps all later writes in memory, so drop it
-/// within seconds.
+/// A view does not change. While it exists, the node deletes no file that compactions replace, so
+/// drop it within minutes.
 pub struct View {
     pub(super) stored: Frozen,
     pub(super) writes: Writes,
+    gaps: Mutex<ViewGaps>,
     /// The first read that has failed on this node, while it may succeed on others.
     fault: OnceLock<Error>,
+    /// The first access with other types than the table has.
+    pub(super) mistake: OnceLock<(Declaration, Error)>,
+}
+
+struct ViewGaps {
+    all: Gaps,
+    /// The gaps that this view has found, and that later ones may use.
+    found: Gaps,
 }
 
 /// The tables during a command. It is also a [`View`], which has the writes so far.
 pub struct Transaction {
     pub(super) view: View,
+    /// Whether an insert stores the types of its table.
+    pub(super) stores_types: bool,
+    pub(super) writers: Writers,
     /// The keys that the present command has written, each with its earlier write.
-    undo: BTreeMap<Vec<u8>, Option<Option<Slice>>>,
+    undo: BTreeMap<Slice, Option<Option<Slice>>>,
+}
+
+/// The rows of a range in a view.
+struct Rows<'a> {
+    view: &'a View,
+    /// The keys that neither end has passed.
+    rest: Range<Vec<u8>>,
+    entries: Entries<'a>,
 }
 
 impl View {
-    pub(super) const fn new(stored: Frozen) -> Self {
+    pub(super) fn new(stored: Frozen) -> Self {
+        let gaps = ViewGaps {
+            all: stored.gaps.clone(),
+            found: Gaps::default(),
+        };
         Self {
             stored,
             writes: BTreeMap::new(),
+            gaps: Mutex::new(gaps),
             fault: OnceLock::new(),
+            mistake: OnceLock::new(),
         }
     }
 
@@ -52,9 +86,22 @@ impl View {
         keys: Range<Vec<u8>>,
     ) -> impl DoubleEndedIterator<Item = Result<Row, Error>> {
         watch::depend_on_range(&keys);
-        let stored = self.stored.range(keys.clone());
-        let stored = stored.map(|row| row.map_err(|why| self.fail(why)));
-        Merged::new(stored, self.writes.range(keys))
+        Rows {
+            view: self,
+            entries: self.entries(&keys),
+            rest: keys,
+        }
+    }
+
+    fn entries(&self, keys: &Range<Vec<u8>>) -> Entries<'_> {
+        overlay(self.stored.range(keys), &self.writes, keys)
+    }
+
+    /// Returns the stored types of a table.
+    pub(super) fn types(&self, table: &Declaration) -> Option<Types<'_>> {
+        let key = &table.row_key()[..];
+        let value = (self.writes.get(key)).or_else(|| self.stored.types.get(key))?;
+        Types::read(value.as_ref()?)
     }
 
     /// Takes note of a fault, and returns it.
@@ -66,18 +113,42 @@ impl View {
     pub(super) fn check(&self) -> Result<(), Error> {
         self.fault.get().cloned().map_or(Ok(()), Err)
     }
+
+    /// Fails also after a mistake.
+    pub(super) fn check_all(&self) -> Result<(), Error> {
+        self.check()?;
+        (self.mistake.get()).map_or(Ok(()), |(_, why)| Err(why.clone()))
+    }
+
+    /// Returns the stored rows, the writes, and the gaps that this view has found.
+    pub(super) fn into_parts(self) -> (Frozen, Writes, Gaps) {
+        let found = lock(&self.gaps).found.clone();
+        (self.stored, self.writes, found)
+    }
+
+    fn cut_gaps(&self, key: &[u8]) {
+        let gaps = &mut *lock(&self.gaps);
+        gaps.all.cut(key);
+        gaps.found.cut(key);
+    }
 }
 
 impl Transaction {
-    pub(super) const fn new(stored: Frozen) -> Self {
+    pub(super) fn new(stored: Frozen, writers: Writers) -> Self {
         Self {
             view: View::new(stored),
+            stores_types: false,
+            writers,
             undo: BTreeMap::new(),
         }
     }
 
-    pub(super) fn write(&mut self, key: Vec<u8>, value: Option<Slice>) {
-        watch::notify(&key);
+    pub(super) fn write(&mut self, key: &[u8], value: Option<Slice>) {
+        watch::notify(key);
+        if value.is_some() {
+            self.view.cut_gaps(key);
+        }
+        let key = Slice::from(key);
         let earlier = self.view.writes.insert(key.clone(), value);
         self.undo.entry(key).or_insert(earlier);
     }
@@ -90,11 +161,91 @@ impl Transaction {
     /// Ends a command, and undoes its writes.
     pub(super) fn roll_back(&mut self) {
         for (key, earlier) in std::mem::take(&mut self.undo) {
+            // The command may have found a gap where it had removed this row.
+            self.view.cut_gaps(&key);
             match earlier {
                 Some(earlier) => self.view.writes.insert(key, earlier),
                 None => self.view.writes.remove(&key),
             };
         }
+    }
+}
+
+impl Rows<'_> {
+    fn step(&mut self, end: End) -> Result<Option<Row>, Error> {
+        let mut removed = 0;
+        loop {
+            let entry = patiently(|| {
+                // The engine's range is unusable after an error.
+                let entry = end.take(&mut self.entries).transpose();
+                entry.inspect_err(|_| self.entries = self.view.entries(&self.rest))
+            });
+            // A caller that ignores the error must come to an end.
+            let entry = entry.inspect_err(|_| self.entries = Box::new(iter::empty()));
+            let Some((key, value)) = entry.map_err(|why| self.view.fail(why))? else {
+                return Ok(None);
+            };
+            #[cfg(test)]
+            super::STEPS.set(super::STEPS.get() + 1);
+            if let Some(value) = value {
+                self.pass(end, &key);
+                return Ok(Some((key, value)));
+            }
+            removed += 1;
+            if removed % GAP_KEYS == 0 {
+                self.pass_gap(end, &key);
+            }
+        }
+    }
+
+    /// Takes all keys from one end through `key` out of the rest.
+    fn pass(&mut self, end: End, key: &[u8]) {
+        match end {
+            End::Front => {
+                key.clone_into(&mut self.rest.start);
+                self.rest.start.push(0);
+            }
+            End::Back => key.clone_into(&mut self.rest.end),
+        }
+    }
+
+    /// Takes note that the rest has no row from one end through `key`. If that gap is known to go on,
+    /// jumps to its end.
+    fn pass_gap(&mut self, end: End, key: &[u8]) {
+        let before = self.rest.clone();
+        self.pass(end, key);
+        let seen: Range<Slice> = match end {
+            End::Front => before.start.into()..self.rest.start[..].into(),
+            End::Back => self.rest.end[..].into()..before.end.into(),
+        };
+        let gap = {
+            let gaps = &mut *lock(&self.view.gaps);
+            if !gaps.all.covers(&seen) {
+                gaps.found.add(seen.clone());
+            }
+            gaps.all.add(seen.clone())
+        };
+        let Range { start, end: last } = &mut self.rest;
+        match end {
+            End::Front if gap.end > seen.end => *start = cmp::min(&*gap.end, last).into(),
+            End::Back if gap.start < seen.start => *last = cmp::max(&*gap.start, start).into(),
+            End::Front | End::Back => return,
+        }
+        self.entries = self.view.entries(&self.rest);
+    }
+}
+
+impl Iterator for Rows<'_> {
+    type Item = Result<Row, Error>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        self.step(End::Front).transpose()
+    }
+}
+
+impl DoubleEndedIterator for Rows<'_> {
+    fn next_back(&mut self) -> Option<Self::Item> {
+        self.step(End::Back).transpose()
     }
 }
 

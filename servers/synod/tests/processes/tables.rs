@@ -1,6 +1,8 @@
 //! A state in tables: transactions against a map, limits, restarts, restores and damage.
 
 mod files;
+mod migration;
+mod schema;
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -320,12 +322,12 @@ async fn a_command_that_fails_or_exceeds_a_limit_has_no_effect_and_stops_no_node
     eventually(async || all(&server).await.len() > 1).await;
     assert_eq!(all(&server).await, [row("b"), row("c")]);
 
-    // Another release may read this row, so neither a query nor a command goes on without it.
+    // Neither a query nor a command goes on without this row, although both ignore the error.
     let misread = Step::Misread(row("b").0);
     assert_says(server.client().query(&misread).await, "the table \"rows\"");
-    let client = server.client().with_timeout(Duration::from_secs(1));
-    assert!(client.submit(vec![misread]).await.is_err());
-    assert_says(soon(server.stopped()).await, "the table \"rows\"");
+    let steps = vec![insert("d"), misread];
+    assert_says(submit(&server, steps).await, "the table \"rows\"");
+    assert_eq!(all(&server).await, [row("b"), row("c")]);
 }
 
 #[tokio::test]
@@ -391,9 +393,7 @@ async fn a_watch_runs_again_only_after_a_write_to_the_range_that_it_has_read() {
 
 /// Returns the files of sorted rows.
 fn row_files(directory: &Path) -> Vec<std::path::PathBuf> {
-    let keyspaces = std::fs::read_dir(directory.join("fjall-1/keyspaces")).unwrap();
-    let files =
-        keyspaces.flat_map(|it| std::fs::read_dir(it.unwrap().path().join("tables")).unwrap());
+    let files = std::fs::read_dir(directory.join("fjall-1/version/tables")).unwrap();
     files.map(|it| it.unwrap().path()).collect()
 }
 

@@ -76,6 +76,10 @@ async fn act_on_news(endpoint: &Endpoint, observer: &Observer) {
                     "uses format 2 from entry {} on, so no node can return to synod 0.1.4",
                     index.0
                 )),
+                News::Types(index) => Event::Notice(format!(
+                    "checks the types of its tables from entry {} on",
+                    index.0
+                )),
                 News::Skipped(index) => {
                     Event::Warning(format!("has skipped the command of entry {}", index.0))
                 }
@@ -97,6 +101,7 @@ async fn act_on_news(endpoint: &Endpoint, observer: &Observer) {
                     }
                 }
                 News::Warning(text) => Event::Warning(text),
+                News::Mistake(why) => Event::Warning(format!("has failed a command: {why}")),
                 News::Compared(found) if found.has_difference() => {
                     agreement.failed(endpoint.runtime.now(), &found);
                     agreement.incident(endpoint.runtime.now(), "divergence", &found);
@@ -241,12 +246,13 @@ async fn announce_release(endpoint: &Endpoint) {
     }
 }
 
-/// While this node leads, raises the version of the cluster until it is that of this release.
+/// While this node leads, raises the version of the cluster until it is that of this release, and
+/// lets its tables store their types.
 async fn raise_version(endpoint: &Endpoint) {
     let (gate, node) = (&endpoint.gate, &endpoint.node);
     let task = Task::start("upgrade", node.node().0);
     let is_behind = || gate.engine.version() < gate.rules.release.version;
-    while (is_behind() || gate.engine.missing_origin().is_some())
+    while (is_behind() || gate.engine.missing_origin().is_some() || gate.lacks_types())
         && endpoint.outcome.get().is_none()
     {
         if endpoint.leads() {

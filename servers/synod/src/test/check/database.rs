@@ -15,7 +15,7 @@ use super::step::{Fault, Step};
 use crate::Context;
 use crate::durable::{Durable, Export, Result};
 use crate::encoding::{decode, encode_answer};
-use crate::engine::{Engine, OnDisk, Options, Reader};
+use crate::engine::{Control, Engine, News, OnDisk, Options, Reader};
 use crate::wire::digest;
 
 /// The way to start a node.
@@ -67,10 +67,16 @@ impl<D: Durable<Command: Debug, Response: Debug>> Node<'_, D> {
     fn take(&mut self, position: usize, step: &Step) -> Result<Seen> {
         let (engine, index) = (&mut self.engine, LogIndex(position as u64 + 1));
         if position == 0 {
+            engine.control(index, Control::StoreTypes, false)?;
             apply::<D>(engine, index, &Step::Upgrade(self.setup.first_version))?;
         }
         let output = apply::<D>(engine, index, step)?;
         engine.end_batch(index)?;
+        for news in std::mem::take(&mut engine.shared.lock().news) {
+            if let News::Mistake(why) = news {
+                return Err(why.into());
+            }
+        }
 
         let bytes = exported(self.database().digest()?)?;
         if self

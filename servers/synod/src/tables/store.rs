@@ -1,0 +1,219 @@
+//! The open tables: commits, syncs and restores.
+
+use std::iter;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::thread::{self, JoinHandle};
+
+use bytes::Bytes;
+use lsm_tree::Slice;
+
+use super::fault::{Fault, Result};
+use super::frozen::{Frozen, RECORDS, TYPES, Totals};
+use super::gaps::Gaps;
+use super::generation::Generation;
+use super::merge::{Row, Writes};
+use super::upkeep::{PANICKED, Shared};
+use super::{buffer, migration};
+use crate::runtime::lock;
+
+/// The bytes of commits that begin a flush. All other sizes are multiples of this one.
+pub(super) const UNIT_BYTES: u64 = 16 << 20;
+
+/// The open tables, which one thread writes and any thread reads. Their drop flushes them.
+pub(super) struct Store {
+    pub(super) shared: Arc<Shared>,
+    threads: Vec<JoinHandle<()>>,
+}
+
+/// The writes of a commit, and their effect on the totals.
+struct Commit {
+    writes: Writes,
+    totals: Totals,
+    removed_bytes: u64,
+}
+
+impl Store {
+    /// Opens the tables in a directory, or creates them.
+    pub(super) fn open(directory: &Path, unit_bytes: u64) -> Result<Self> {
+        let generation = Generation::last(directory)?;
+        let latest = if !generation.counts() {
+            Frozen::fill::<Fault>(generation, iter::empty())?.finish(None)?
+        } else if migration::is_needed(&generation) {
+            migration::run(generation)?
+        } else {
+            Frozen::open(generation)?
+        };
+        latest.files.tree.generation.remove_others()?;
+
+        let mut own = Self {
+            shared: Arc::new(Shared::new(latest, unit_bytes)),
+            threads: Vec::new(),
+        };
+        own.spawn("synod-flush", Shared::run_flushes)?;
+        own.spawn("synod-compact", Shared::run_compactions)?;
+        Ok(own)
+    }
+
+    fn spawn(&mut self, name: &str, work: fn(&Shared) -> Result<()>) -> Result<()> {
+        let shared = Arc::clone(&self.shared);
+        let run = move || {
+            // Commits would otherwise wait for this thread forever.
+            let outcome = catch_unwind(AssertUnwindSafe(|| work(&shared)));
+            if let Err(why) = outcome.unwrap_or(Err(PANICKED)) {
+                tracing::error!(target: "synod", "{why}");
+                shared.fail(&why);
+            }
+        };
+        (self.threads).push(thread::Builder::new().name(name.into()).spawn(run)?);
+        Ok(())
+    }
+
+    /// Returns the tables after the last commit.
+    pub(super) fn freeze(&self) -> Frozen {
+        self.shared.lock().latest.clone()
+    }
+
+    pub(super) fn records(&self) -> Result<Vec<(Vec<u8>, Vec<u8>)>> {
+        let copy = |(key, value): (Slice, Option<Slice>)| {
+            Some((key[RECORDS.start.len()..].into(), value?.to_vec()))
+        };
+        let records = self.freeze().read(&RECORDS)?;
+        Ok(records.into_iter().filter_map(copy).collect())
+    }
+
+    /// Stores the `writes` to the rows of `base`, together with the records. `found` has gaps in the
+    /// rows after these writes.
+    pub(super) fn commit(
+        &self,
+        mut base: Frozen,
+        writes: Writes,
+        found: &Gaps,
+        records: &[(Vec<u8>, Option<Bytes>)],
+    ) -> Result<()> {
+        let commit = Commit::new(&base, writes, records)?;
+        if !base.files.tree.generation.counts() {
+            commit.apply(&mut base);
+            return self.replace(base);
+        }
+
+        // The buffer would otherwise be shared, and could not change in place.
+        drop(base);
+        let mut state = self.shared.await_room(buffer::size(&commit.writes))?;
+        let latest = &mut state.latest;
+        let removed_before = latest.removed_bytes;
+        commit.apply(latest);
+        found.iter().for_each(|gap| _ = latest.gaps.add(gap));
+
+        let is_full = latest.active.bytes >= self.shared.unit_bytes;
+        let step = self.shared.unit_bytes / 16;
+        let has_shrunk = latest.removed_bytes / step > removed_before / step;
+        drop(state);
+        if is_full || has_shrunk {
+            self.shared.tell(|state| {
+                state.wants_flush |= is_full;
+                state.wants_compaction |= has_shrunk;
+            });
+        }
+        Ok(())
+    }
+
+    /// Keeps the gaps that a query has found in `base`, apart from the rows that were inserted since.
+    pub(super) fn keep_gaps(&self, base: &Frozen, found: &Gaps) {
+        for gap in found.iter() {
+            let latest = &mut self.shared.lock().latest;
+            // The buffers have all later commits, unless a flush has ended.
+            if latest.flushes != base.flushes || !Arc::ptr_eq(&latest.files.tree, &base.files.tree)
+            {
+                return;
+            }
+            let buffered = latest.buffered(Box::new(iter::empty()), &gap).flatten();
+            let rows = Vec::from_iter(buffered.filter(|(_, value)| value.is_some()));
+            latest.gaps.add(gap);
+            rows.iter().for_each(|(key, _)| latest.gaps.cut(key));
+        }
+    }
+
+    /// Makes all commits durable, and returns the bytes of the rows.
+    pub(super) fn sync(&self) -> Result<u64> {
+        self.shared.flush()?;
+        Ok(self.shared.lock().latest.totals.bytes)
+    }
+
+    /// Stores `rows`, which are in order, as the next generation. They count from its commit on. An
+    /// earlier such generation must be dropped.
+    pub(super) fn fill<E: From<Fault>>(
+        &self,
+        rows: impl Iterator<Item = Result<Row, E>>,
+    ) -> Result<Frozen, E> {
+        let generation = self.freeze().files.tree.generation.create_next()?;
+        Frozen::fill(generation, rows)
+    }
+
+    /// Switches to a filled generation.
+    fn replace(&self, filled: Frozen) -> Result<()> {
+        let _flushing = lock(&self.shared.flushing);
+        self.shared.lock().check()?;
+        let earlier = self.freeze().files.tree;
+        let latest = filled.finish(Some(&earlier.generation))?;
+        let runs = latest.files.tree.runs();
+        self.shared.tell(|state| {
+            earlier.progress.is_cancelled.store(true, Relaxed);
+            state.become_restored(latest, runs);
+        });
+        Ok(())
+    }
+}
+
+impl Drop for Store {
+    fn drop(&mut self) {
+        self.shared.tell(|state| {
+            let progress = &state.latest.files.tree.progress;
+            progress.is_cancelled.store(true, Relaxed);
+            state.is_closed = true;
+        });
+        self.threads.drain(..).for_each(|it| _ = it.join());
+        // After a failure, the log repeats the commits.
+        _ = self.shared.flush();
+    }
+}
+
+impl Commit {
+    /// Reads the rows that the writes replace.
+    fn new(
+        base: &Frozen,
+        mut writes: Writes,
+        records: &[(Vec<u8>, Option<Bytes>)],
+    ) -> Result<Self> {
+        let (mut totals, mut removed_bytes) = (base.totals, 0);
+        for (key, value) in &writes {
+            let before = totals.bytes;
+            base.get(key)?.inspect(|old| totals.remove(key, old));
+            value.iter().for_each(|new| totals.add(key, new));
+            removed_bytes += before.saturating_sub(totals.bytes);
+        }
+        writes.extend(records.iter().map(|(key, value)| {
+            let key = [RECORDS.start, key].concat().into();
+            (key, value.as_deref().map(Slice::from))
+        }));
+        Ok(Self {
+            writes,
+            totals,
+            removed_bytes,
+        })
+    }
+
+    fn apply(self, to: &mut Frozen) {
+        for (key, value) in self.writes.iter().filter(|(_, value)| value.is_some()) {
+            to.gaps.cut(key);
+            if key.starts_with(TYPES.start) {
+                Arc::make_mut(&mut to.types).insert(key.clone(), value.clone());
+            }
+        }
+        to.active.push(self.writes);
+        to.totals = self.totals;
+        to.removed_bytes += self.removed_bytes;
+    }
+}

@@ -1,0 +1,344 @@
+//! Mistakes in a schema: another type of key, two tables of one name, and a forgotten attribute.
+
+use std::marker::PhantomData;
+use std::panic::catch_unwind;
+use std::path::Path;
+use std::time::Duration;
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use synod::tables::{Error, Key, OnTables, Table, Tables, Transaction, View};
+use synod::test::{MemoryCluster, check_durable};
+use synod::{AdminError, Context, Server};
+use synod_testkit::wait::eventually;
+use tempfile::TempDir;
+
+use crate::pods::Log;
+use crate::support::{PATIENCE, all_founded, assert_says, patient, soon};
+
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+enum Command {
+    /// Adds 1 to an account, and returns its balance.
+    Credit(u8),
+    /// Reads all accounts, and returns their number.
+    Count,
+    /// Inserts each account again.
+    Rewrite,
+    Clear,
+    /// Inserts into a second table named `accounts`, which has other keys.
+    Nickname,
+    /// Inserts into a second table named `accounts`, which has other values.
+    Note(u8),
+}
+
+/// A release whose accounts have these keys and values.
+struct Bank<K, V, const VERSION: u32>(PhantomData<(K, V)>);
+
+type First = Bank<u64, u64, 1>;
+
+trait Account: Serialize + DeserializeOwned + From<u64> + Into<u64> + 'static {}
+impl<T: Serialize + DeserializeOwned + From<u64> + Into<u64> + 'static> Account for T {}
+
+impl<K: Key + From<u8> + 'static, V: Account, const VERSION: u32> OnTables for Bank<K, V, VERSION> {
+    type Command = Command;
+    type Response = u64;
+    type Error = String;
+    type Query = u8;
+    type Answer = Option<u64>;
+
+    const VERSION: u32 = VERSION;
+
+    fn apply(
+        tx: &mut Transaction,
+        command: Command,
+        _: &mut Context<Tables<Self>>,
+    ) -> Result<u64, String> {
+        let accounts = Table::<K, V>::new("accounts");
+        let all = |tx: &View| accounts.range(tx, ..).collect::<Result<Vec<_>, _>>();
+        match command {
+            Command::Credit(key) => {
+                let balance = Self::query(tx, &key)?.unwrap_or(0) + 1;
+                accounts.insert(tx, &key.into(), &balance.into())?;
+                return Ok(balance);
+            }
+            Command::Count => return Ok(all(tx)?.len() as u64),
+            Command::Rewrite => {
+                (all(tx)?.iter()).try_for_each(|(k, v)| accounts.insert(tx, k, v))?
+            }
+            Command::Clear => _ = accounts.remove_range(tx, .., 100)?,
+            Command::Nickname => Table::new("accounts").insert(tx, &String::from("ada"), &1)?,
+            Command::Note(key) => Table::new("accounts").insert(tx, &K::from(key), &true)?,
+        }
+        Ok(0)
+    }
+
+    fn query(view: &View, key: &u8) -> Result<Option<u64>, Error> {
+        let account = Table::<K, V>::new("accounts").get(view, &(*key).into())?;
+        Ok(account.map(V::into))
+    }
+}
+
+/// A key of the application, which declares its type if `IS_DECLARED`.
+struct Own<K, const IS_DECLARED: bool>(K);
+
+impl<K: From<u8>, const IS_DECLARED: bool> From<u8> for Own<K, IS_DECLARED> {
+    fn from(key: u8) -> Self {
+        Self(key.into())
+    }
+}
+
+impl<K: Key> Key for Own<K, true> {
+    fn write(&self, out: &mut Vec<u8>) {
+        self.0.write(out);
+    }
+
+    fn read(input: &mut &[u8]) -> Option<Self> {
+        K::read(input).map(Self)
+    }
+
+    fn write_type(out: &mut String) {
+        K::write_type(out);
+    }
+}
+
+impl<K: Key> Key for Own<K, false> {
+    fn write(&self, out: &mut Vec<u8>) {
+        self.0.write(out);
+    }
+
+    fn read(input: &mut &[u8]) -> Option<Self> {
+        K::read(input).map(Self)
+    }
+}
+
+macro_rules! account {
+    ($name:ident { $($field:tt)* }) => {
+        #[derive(Default, Serialize, Deserialize)]
+        struct $name { balance: u64, $($field)* }
+
+        impl From<u64> for $name {
+            #[allow(clippy::needless_update, reason = "only some have further fields")]
+            fn from(balance: u64) -> Self {
+                Self { balance, ..Self::default() }
+            }
+        }
+
+        impl From<$name> for u64 {
+            fn from(account: $name) -> Self {
+                account.balance
+            }
+        }
+    };
+}
+
+account!(Plain {});
+account!(Defaulted { #[serde(default)] note: Option<String> });
+
+struct Nodes {
+    cluster: MemoryCluster,
+    root: TempDir,
+    log: Log,
+}
+
+impl Nodes {
+    fn new(size: u64) -> Self {
+        Self {
+            cluster: MemoryCluster::new(size),
+            root: tempfile::tempdir().unwrap(),
+            log: Log::default(),
+        }
+    }
+
+    async fn start<S: OnTables>(&self, id: u64) -> Server<Tables<S>> {
+        let tables = Tables::open(self.root.path().join(id.to_string())).unwrap();
+        let node = self.log.of(self.cluster.node(id), id);
+        soon(node.start_durable(tables)).await.unwrap()
+    }
+
+    async fn found<S: OnTables>(&self) -> [Server<Tables<S>>; 3] {
+        let servers = tokio::join!(self.start(1), self.start(2), self.start(3)).into();
+        all_founded::<Tables<S>>(&servers as &[_; 3]).await;
+        // The tables store their types once the nodes know the releases of all members.
+        self.log
+            .says(&["1: ", "checks the types of its tables"])
+            .await;
+        servers
+    }
+
+    async fn verify(&self) -> Result<usize, AdminError> {
+        let admin = self.cluster.client().build_admin().unwrap();
+        Ok(admin.with_timeout(PATIENCE).verify().await?.majority.len())
+    }
+}
+
+async fn submit<S>(server: &Server<Tables<S>>, command: Command) -> Result<u64, String>
+where
+    S: OnTables<Command = Command, Response = u64, Error = String>,
+{
+    patient(server).submit(command).await.unwrap()
+}
+
+/// Credits an account five times with keys `A`. A later release with keys `B` then gets the commands.
+async fn after_upgrade<A, B>(commands: &[Command]) -> Result<u64, String>
+where
+    A: Key + From<u8> + 'static,
+    B: Key + From<u8> + 'static,
+{
+    let nodes = Nodes::new(1);
+    let server = nodes.start::<Bank<A, u64, 1>>(1).await;
+    for _ in 0..5 {
+        submit(&server, Command::Credit(7)).await?;
+    }
+    for command in commands {
+        submit(&server, *command).await?;
+    }
+    // The types must also come with a snapshot.
+    server.node().snapshot().await.unwrap();
+    server.shutdown().await.unwrap();
+    std::fs::remove_dir_all(nodes.root.path().join("1")).unwrap();
+
+    let server = nodes.start::<Bank<B, u64, 2>>(1).await;
+    nodes.log.says(&["uses version 2"]).await;
+    let response = submit(&server, Command::Credit(7)).await;
+    let answer = patient(&server).query(&7).await;
+    assert_eq!(answer.ok().flatten(), response.clone().ok());
+    response
+}
+
+#[tokio::test]
+async fn another_type_of_key_is_refused_unless_it_is_stored_alike_or_the_table_is_empty() {
+    let text = "its keys are (u64), and this declaration has (i64)";
+    assert_says(after_upgrade::<u64, i64>(&[]).await, text);
+    assert_says(after_upgrade::<u64, Own<i64, true>>(&[]).await, text);
+    assert_eq!(after_upgrade::<u64, Own<u64, true>>(&[]).await, Ok(6));
+    assert_eq!(after_upgrade::<u64, Own<u64, false>>(&[]).await, Ok(6));
+    assert_eq!(after_upgrade::<Own<u64, false>, u64>(&[]).await, Ok(6));
+    assert_eq!(after_upgrade::<u64, i64>(&[Command::Clear]).await, Ok(1));
+}
+
+#[tokio::test]
+async fn another_type_of_key_stops_only_the_node_that_an_upgrade_has_reached() {
+    upgrade_of_one_node::<2>().await;
+    // The release has not raised its version.
+    upgrade_of_one_node::<1>().await;
+}
+
+async fn upgrade_of_one_node<const VERSION: u32>() {
+    let nodes = Nodes::new(3);
+    let servers = nodes.found::<First>().await;
+    assert_eq!(submit(&servers[0], Command::Credit(7)).await, Ok(1));
+    servers[2].ready(PATIENCE).await.unwrap();
+    servers[2].shutdown().await.unwrap();
+
+    let changed = nodes.start::<Bank<i64, u64, VERSION>>(3).await;
+    assert_eq!(submit(&servers[0], Command::Credit(7)).await, Ok(2));
+    assert_says(soon(changed.stopped()).await, "start this node with theirs");
+    let server = nodes.start::<First>(3).await;
+    assert_eq!(submit(&server, Command::Credit(7)).await, Ok(3));
+}
+
+#[tokio::test]
+async fn two_tables_of_one_name_fail_commands_and_stop_no_node() {
+    let nodes = Nodes::new(3);
+    let servers = nodes.found::<First>().await;
+    assert_eq!(submit(&servers[0], Command::Credit(7)).await, Ok(1));
+    assert_says(
+        submit(&servers[0], Command::Nickname).await,
+        "name of its own",
+    );
+    assert_eq!(submit(&servers[0], Command::Count).await, Ok(1));
+    assert_eq!(submit(&servers[0], Command::Note(8)).await, Ok(0));
+    assert_says(
+        submit(&servers[0], Command::Count).await,
+        "rows of (u64, bool)",
+    );
+    (nodes.log)
+        .says(&["3: ", "has failed a command", "rows of"])
+        .await;
+
+    // Nor does the known mistake stop the node that an upgrade has reached.
+    servers[2].shutdown().await.unwrap();
+    let later = nodes.start::<Bank<u64, u64, 2>>(3).await;
+    assert_says(submit(&later, Command::Nickname).await, "name of its own");
+    assert_eq!(submit(&later, Command::Credit(7)).await, Ok(2));
+}
+
+#[tokio::test]
+async fn two_tables_of_one_name_stop_no_node_during_an_upgrade() {
+    let nodes = Nodes::new(3);
+    let servers = nodes.found::<First>().await;
+    servers[2].shutdown().await.unwrap();
+    let later = nodes.start::<Bank<u64, u64, 2>>(3).await;
+    assert_eq!(submit(&later, Command::Credit(7)).await, Ok(1));
+    assert_says(submit(&later, Command::Nickname).await, "name of its own");
+    assert_eq!(submit(&servers[0], Command::Credit(7)).await, Ok(2));
+}
+
+/// A value that only its own declaration has written may be from a later release.
+#[tokio::test]
+async fn a_row_that_its_own_declaration_cannot_read_stops_the_node() {
+    #[derive(Serialize)]
+    struct Unknown(u64);
+    impl<'a> Deserialize<'a> for Unknown {
+        fn deserialize<D: serde::Deserializer<'a>>(from: D) -> Result<Self, D::Error> {
+            match IS_EARLIER.get() {
+                Some(()) => Err(serde::de::Error::custom("unknown variant")),
+                None => u64::deserialize(from).map(Self),
+            }
+        }
+    }
+    impl From<u64> for Unknown {
+        fn from(balance: u64) -> Self {
+            Self(balance)
+        }
+    }
+    impl From<Unknown> for u64 {
+        fn from(account: Unknown) -> Self {
+            account.0
+        }
+    }
+    static IS_EARLIER: std::sync::OnceLock<()> = std::sync::OnceLock::new();
+
+    let nodes = Nodes::new(1);
+    let server = nodes.start::<Bank<u64, Unknown, 1>>(1).await;
+    assert_eq!(submit(&server, Command::Credit(7)).await, Ok(1));
+    IS_EARLIER.set(()).unwrap();
+    let client = server.client().with_timeout(Duration::from_secs(1));
+    assert!(client.submit(Command::Count).await.is_err());
+    assert_says(soon(server.stopped()).await, "cannot read a row");
+}
+
+#[test]
+fn check_durable_finds_two_tables_of_one_name() {
+    for second in [Command::Nickname, Command::Note(8)] {
+        let commands = [Command::Credit(7), Command::Count, second];
+        let failure = catch_unwind(|| {
+            let open = |directory: &Path| Ok(Tables::<First>::open(directory)?);
+            check_durable(0, open, |rng| commands[rng.below(3) as usize], |_| 7);
+        });
+        let text = *failure.unwrap_err().downcast::<String>().unwrap();
+        assert!(text.contains("give each table a name of its own"), "{text}");
+    }
+}
+
+#[tokio::test]
+async fn inserting_each_row_again_ends_a_difference_by_a_forgotten_attribute() {
+    let nodes = Nodes::new(3);
+    let earlier = nodes.found::<Bank<u64, Plain, 1>>().await;
+    let mut later = Vec::new();
+    for (id, server) in (1..).zip(&earlier) {
+        server.ready(PATIENCE).await.unwrap();
+        server.shutdown().await.unwrap();
+        later.push(nodes.start::<Bank<u64, Defaulted, 2>>(id).await);
+        let credit = Command::Credit(id as u8);
+        assert_eq!(submit(&later[0], credit).await, Ok(1));
+    }
+    let has_no_majority = async || match nodes.verify().await {
+        Err(AdminError::Diverged(found)) => found.digests.len() == 3 && found.majority.is_empty(),
+        _ => false,
+    };
+    eventually(has_no_majority).await;
+
+    submit(&later[0], Command::Rewrite).await.unwrap();
+    eventually(async || nodes.verify().await.is_ok_and(|agreeing| agreeing == 3)).await;
+}
