@@ -1,5 +1,5 @@
-//! The code of `docs/using/tables.md`: customers and their orders in tables, on one node. `tidy`
-//! checks that the page quotes this file.
+//! The code of `docs/using/tables.md`: a shop and a queue of jobs in tables, each on one node.
+//! `tidy` checks that the page quotes this file.
 #![allow(clippy::print_stdout, reason = "an application")]
 
 use std::time::Duration;
@@ -96,6 +96,132 @@ async fn total(client: &Client<Tables<Shop>>, name: &str) -> Result<u64, synod::
     }
 }
 
+/// The jobs of each queue, under the index of the command that has added them.
+const JOBS: Table<(String, u64), String> = Table::new("jobs");
+const RESULTS: Table<u64, String> = Table::new("results");
+/// A row for each result, under the second at which it expires.
+const DEADLINES: Table<(u64, u64), ()> = Table::new("deadlines");
+
+/// The most rows that one command removes.
+const STEP: usize = 2000;
+
+#[derive(Debug, Serialize, Deserialize)]
+enum Work {
+    Push {
+        queue: String,
+        job: String,
+    },
+    Pop {
+        queue: String,
+    },
+    Clear {
+        queue: String,
+    },
+    Finish {
+        id: u64,
+        result: String,
+        keep_s: u64,
+    },
+    Sweep,
+}
+
+struct Jobs;
+
+impl OnTables for Jobs {
+    type Command = Work;
+    /// The job that `Pop` has taken.
+    type Response = Option<(u64, String)>;
+    type Error = String;
+    type Query = u64;
+    type Answer = Option<String>;
+
+    fn apply(
+        tx: &mut Transaction,
+        work: Work,
+        cx: &mut Context<Tables<Self>>,
+    ) -> Result<Self::Response, String> {
+        match work {
+            Work::Push { queue, job } => JOBS.insert(tx, &(queue, cx.index().0), &job)?,
+            Work::Pop { queue } => return Ok(pop(tx, &queue)?),
+            Work::Clear { queue } => clear(tx, queue, cx)?,
+            Work::Finish { id, result, keep_s } => {
+                RESULTS.insert(tx, &id, &result)?;
+                DEADLINES.insert(tx, &(seconds(cx).saturating_add(keep_s), id), &())?;
+                sweep(tx, cx)?;
+            }
+            Work::Sweep => sweep(tx, cx)?,
+        }
+        Ok(None)
+    }
+
+    fn query(view: &View, id: &u64) -> Result<Option<String>, Error> {
+        RESULTS.get(view, id)
+    }
+}
+
+fn pop(tx: &mut Transaction, queue: &String) -> Result<Option<(u64, String)>, Error> {
+    let jobs = JOBS.of(queue);
+    let first = jobs.range(tx, ..).next().transpose()?;
+    if let Some((id, _)) = &first {
+        jobs.remove(tx, id);
+    }
+    Ok(first)
+}
+
+fn clear(tx: &mut Transaction, queue: String, cx: &mut Context<Tables<Jobs>>) -> Result<(), Error> {
+    if JOBS.of(&queue).remove_range(tx, .., STEP)? == STEP {
+        let name = format!("clear {queue}");
+        cx.set_timer(name, Duration::ZERO, &Work::Clear { queue });
+    }
+    Ok(())
+}
+
+/// Removes the results that have expired, and sets the timer for the next one.
+fn sweep(tx: &mut Transaction, cx: &mut Context<Tables<Jobs>>) -> Result<(), Error> {
+    let now = seconds(cx);
+    let expired = DEADLINES.range(tx, ..=(now, u64::MAX)).take(STEP);
+    for (key @ (_, id), ()) in expired.collect::<Result<Vec<_>, _>>()? {
+        DEADLINES.remove(tx, &key);
+        RESULTS.remove(tx, &id);
+    }
+    if let Some(((next, _), ())) = DEADLINES.range(tx, ..).next().transpose()? {
+        let after = Duration::from_secs(next.saturating_sub(now));
+        cx.set_timer("sweep", after, &Work::Sweep);
+    }
+    Ok(())
+}
+
+fn seconds(cx: &Context<Tables<Jobs>>) -> u64 {
+    let now = cx.now().duration_since(std::time::UNIX_EPOCH);
+    now.unwrap_or_default().as_secs()
+}
+
+/// Runs the jobs on a node of their own.
+async fn run_jobs(directory: &std::path::Path) -> Result<(), Box<dyn std::error::Error>> {
+    let tables = Tables::<Jobs>::open(directory.join("tables"))?;
+    let server = Server::standalone("jobs", directory.join("log"));
+    let server = server.start_durable(tables).await?;
+    let (client, queue) = (server.client(), || String::from("mail"));
+    for job in ["first", "second"].map(String::from) {
+        let queue = queue();
+        client.submit(Work::Push { queue, job }).await??;
+    }
+    let taken = client.submit(Work::Pop { queue: queue() }).await??;
+    let (id, job) = taken.ok_or("the queue is empty")?;
+    assert_eq!(job, "first");
+    client.submit(Work::Clear { queue: queue() }).await??;
+    assert_eq!(client.submit(Work::Pop { queue: queue() }).await??, None);
+
+    for (id, keep_s) in [(0, 3600), (id, 1)] {
+        let result = "sent".into();
+        client.submit(Work::Finish { id, result, keep_s }).await??;
+    }
+    let mut watch = client.watch(&id);
+    while let Some(Some(_)) = synod::futures::TryStreamExt::try_next(&mut watch).await? {}
+    assert!(client.query(&0).await?.is_some());
+    Ok(server.shutdown().await?)
+}
+
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let root = tempfile::tempdir()?;
@@ -128,7 +254,8 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let count = count.await??;
     assert_eq!(count, 250);
     println!("ada has {count} orders");
-    Ok(server.shutdown().await?)
+    server.shutdown().await?;
+    run_jobs(&directory.join("jobs")).await
 }
 
 #[test]

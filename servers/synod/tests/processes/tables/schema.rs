@@ -150,7 +150,10 @@ impl Nodes {
     }
 
     async fn start<S: OnTables>(&self, id: u64) -> Server<Tables<S>> {
-        let tables = Tables::open(self.root.path().join(id.to_string())).unwrap();
+        let open = || Tables::open(self.root.path().join(id.to_string()));
+        // A node that fails reports its end before its tables are closed.
+        eventually(async || open().is_ok()).await;
+        let tables = open().unwrap();
         let node = self.log.of(self.cluster.node(id), id);
         soon(node.start_durable(tables)).await.unwrap()
     }
