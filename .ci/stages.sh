@@ -4,7 +4,7 @@
 work=${work:?is the temporary directory of .ci/run}
 
 # The released commits, the newest last. The tests open the data of each one.
-releases=(9e29c38 4cfb0ae d84831b1 bb99846e 845aac3e 33df8490)
+releases=(9e29c38 4cfb0ae d84831b1 bb99846e 845aac3e 33df8490 9d79b000)
 newest=${releases[-1]}
 
 # Builds the tests, and meanwhile installs the programs that they start.
