@@ -106,9 +106,10 @@ impl<S: Api> Client<S> {
     ///
     /// # Earlier releases
     ///
-    /// The first call brings the cluster to [format 2](crate::manual::releases#back-to-014), once all
-    /// members support it. Until then, the commands go one at a time. So do those of the client of
-    /// [`while_leader`](crate::Server::while_leader).
+    /// The first call brings the cluster to format 2, once all members support it. Until then, the
+    /// commands go one at a time. So do those of the client of
+    /// [`while_leader`](crate::Server::while_leader). A cluster in format 2 cannot
+    /// [return to 0.1.4](crate::manual::releases#earlier-releases).
     pub fn submit_all<I: IntoIterator<Item = S::Command>>(
         &self,
         commands: I,
