@@ -45,6 +45,7 @@ async fn a_released_file_repeats_nothing() {
     continue_file(include_str!("../released/bb99846e/file.txt")).await;
     continue_file(include_str!("../released/845aac3e/file.txt")).await;
     continue_file(include_str!("../released/33df8490/file.txt")).await;
+    continue_file(include_str!("../released/9d79b000/file.txt")).await;
 }
 
 async fn continue_file(recording: &str) {

@@ -46,6 +46,14 @@ pub(crate) async fn the_tables_of_33df8490_are_continued(server: &mut TestServer
     marked_table(server).await;
 }
 
+pub(crate) async fn the_tables_of_9d79b000_are_continued(server: &mut TestServer) {
+    let first_message = 0xd924_6474_dc70_40b4_8f1d_3809_a83e_a565;
+    continue_tables(server, "9d79b000", first_message).await;
+    change_log(server, 9_408_635_321_985_187_906, 2).await;
+    free_lock(server).await;
+    marked_table(server).await;
+}
+
 /// Only the comment tells a direct client that pooled clients with its path use another table.
 async fn marked_table(server: &TestServer) {
     let tables = LockTables::default().schema();

@@ -38,6 +38,7 @@ pub(crate) async fn a_holder_keeps_its_lock_and_tokens_grow() {
     locks("bb99846e", Token(7_258_118_401_250_646)).await;
     locks("845aac3e", Token(7_258_118_401_432_741)).await;
     locks("33df8490", Token(7_258_118_400_524_510)).await;
+    locks("9d79b000", Token(7_258_118_400_502_220)).await;
 }
 
 async fn locks(commit: &str, token: Token) {
@@ -53,11 +54,16 @@ async fn locks(commit: &str, token: Token) {
 
 /// A client would take a key that it cannot read for that of another library, and renew nothing.
 pub(crate) async fn a_holder_keeps_a_key_that_it_shares_with_other_libraries() {
-    let redis = restore("33df8490").await;
+    shared_key("33df8490", Token(7_258_118_400_482_805)).await;
+    shared_key("9d79b000", Token(7_258_118_400_492_252)).await;
+}
+
+async fn shared_key(release: &str, token: Token) {
+    let redis = restore(release).await;
     end_quarantine(&redis.url()).await;
     let settings = LockSettings::default().max_ttl(LONG).lock_prefix("shared:");
     let server = Direct::of(backend(&redis.url(), LONG).with(settings).unwrap());
-    renew_and_release(&server, Token(7_258_118_400_482_805)).await;
+    renew_and_release(&server, token).await;
     server.grant(owner(2, 1)).await;
 }
 
@@ -78,7 +84,7 @@ pub(crate) async fn a_primary_misses_the_replica_that_it_has_had() {
     end_quarantine(&redis.url()).await;
 
     // These counts have the mark "stopped", which also binds a client with the default settings.
-    for release in ["845aac3e", "33df8490"] {
+    for release in ["845aac3e", "33df8490", "9d79b000"] {
         let redis = restore_replicas(release).await;
         Direct::new(&redis.url()).refuses(refusal).await;
     }
@@ -112,6 +118,7 @@ pub(crate) async fn limiters_keep_their_usage() {
     limits("bb99846e").await;
     limits("845aac3e").await;
     limits("33df8490").await;
+    limits("9d79b000").await;
 }
 
 async fn limits(release: &str) {
@@ -132,7 +139,7 @@ async fn limits(release: &str) {
 }
 
 pub(crate) async fn a_raised_bucket_keeps_its_mark() {
-    for release in ["d84831b1", "bb99846e", "845aac3e", "33df8490"] {
+    for release in ["d84831b1", "bb99846e", "845aac3e", "33df8490", "9d79b000"] {
         let redis = restore(release).await;
         let store = in_virtual_time(&redis, &clock_for(&redis), ("", ""));
         let limiter = limiter(store, Quota::token_bucket(1000, PERIOD), Outage::Refuse);
@@ -144,7 +151,12 @@ pub(crate) async fn a_raised_bucket_keeps_its_mark() {
 }
 
 pub(crate) async fn a_charged_bucket_keeps_its_debt() {
-    let redis = restore("33df8490").await;
+    charged_bucket("33df8490").await;
+    charged_bucket("9d79b000").await;
+}
+
+async fn charged_bucket(release: &str) {
+    let redis = restore(release).await;
     let store = in_virtual_time(&redis, &clock_for(&redis), ("", ""));
     let limiter = limiter(store, QUOTAS[0], Outage::Refuse);
 
@@ -160,6 +172,7 @@ pub(crate) async fn a_bucket_remembers_a_step_of_the_clock() {
     stepped_bucket("bb99846e").await;
     stepped_bucket("845aac3e").await;
     stepped_bucket("33df8490").await;
+    stepped_bucket("9d79b000").await;
 }
 
 async fn stepped_bucket(release: &str) {

@@ -12,7 +12,7 @@ use crate::support::{Ensemble, call, data, until};
 const SETTINGS: &str =
     "extendedTypesEnabled=true\nenforceQuota=true\nznode.container.checkIntervalMs=50";
 
-const RELEASES: [&str; 4] = ["d84831b1", "bb99846e", "845aac3e", "33df8490"];
+const RELEASES: [&str; 5] = ["d84831b1", "bb99846e", "845aac3e", "33df8490", "9d79b000"];
 
 #[test]
 fn a_standalone_server_continues() {
@@ -31,7 +31,7 @@ fn an_ensemble_continues() {
 #[test]
 fn an_ensemble_keeps_the_weights_that_its_file_lacks() {
     let settings = "standaloneEnabled=false\nreconfigEnabled=true";
-    for release in ["bb99846e", "845aac3e", "33df8490"] {
+    for release in ["bb99846e", "845aac3e", "33df8490", "9d79b000"] {
         let ensemble = continues(release, "weighted", &[1], settings);
         let list = String::from_utf8(data(&mut ensemble.client(1), "/zookeeper/config")).unwrap();
         assert!(list.contains("group.1=1\nweight.1=2"), "{list}");

@@ -29,6 +29,11 @@ pub(crate) async fn the_tables_of_33df8490_are_continued(stock: &mut Stock) {
     continue_tables(stock, "33df8490", dead_letter, 0x712c_2b8f_17fa_9aea).await;
 }
 
+pub(crate) async fn the_tables_of_9d79b000_are_continued(stock: &mut Stock) {
+    let dead_letter = 0x3429_338c_036d_89a3_2f72_dff4_a243_4b21;
+    continue_tables(stock, "9d79b000", dead_letter, 0x744d_244b_1d38_135b).await;
+}
+
 async fn continue_tables(stock: &mut Stock, release: &str, dead_letter: u128, counter: u128) {
     stock.run(&recorded!(release, "database.sql")).await;
     let tables = Tables::create(stock, DEFAULTS).await;
