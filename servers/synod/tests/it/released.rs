@@ -1,12 +1,14 @@
 //! Directories and a backup that a release has written. Each recording says what it contains.
 
 mod built_in;
+mod leases;
+mod tables;
 
 use std::fmt::Display;
 use std::time::Duration;
 
 use futures::StreamExt as _;
-use futures::future::join_all;
+use futures::future::{join_all, try_join_all};
 use synod::limit::distributed::{Distributed, Outage};
 use synod::limit::{self, LimitService, LogLimits, Quota, TokioClock};
 use synod::lock::backend::LockServer as _;
@@ -16,6 +18,7 @@ use synod::store::{Records, Store as _};
 use synod::test::MemoryCluster;
 use synod::{
     ClientBuilder, Divergence, LogIndex, Protocol, ReadLevel, RestoreOptions, ServerBuilder,
+    StartError,
 };
 use synod_testkit::recorded;
 use synod_testkit::recording::{lines, parse_words, unpack};
@@ -25,16 +28,17 @@ use crate::fake::{Command, Disk};
 use crate::support::*;
 
 /// The releases with a recorded cluster, its file, and whether its nodes have names.
-const CLUSTERS: [(&str, &str, bool); 5] = [
+const CLUSTERS: [(&str, &str, bool); 6] = [
     ("4cfb0ae", "logs.txt", false),
     ("d84831b1", "named.txt", true),
     ("bb99846e", "named.txt", true),
     ("845aac3e", "named.txt", true),
     ("33df8490", "named.txt", true),
+    ("9d79b000", "named.txt", true),
 ];
 
 /// The releases with named nodes, durable states, stores and journals.
-pub(crate) const LATER: [&str; 4] = ["d84831b1", "bb99846e", "845aac3e", "33df8490"];
+pub(crate) const LATER: [&str; 5] = ["d84831b1", "bb99846e", "845aac3e", "33df8490", "9d79b000"];
 
 /// So long that no unit returns during a test.
 const PERIOD: Duration = Duration::from_hours(100 * 24);
@@ -73,6 +77,21 @@ impl Cluster {
             Some(named) => named.client(),
             None => self.site.remote(),
         }
+    }
+
+    /// Starts all nodes together. `start` gets the number and the builder of each node.
+    async fn start<T, F>(&self, start: impl Fn(u64, ServerBuilder) -> F) -> Vec<T>
+    where
+        F: Future<Output = Result<T, StartError>>,
+    {
+        let starts = (1..=3).map(|id| start(id, self.node(id)));
+        soon(try_join_all(starts)).await.unwrap()
+    }
+
+    /// Waits for a comparison in which all nodes have the same state.
+    async fn assert_agreement(&self) {
+        let admin = self.client().build_admin().unwrap();
+        eventually(async || admin.verify().await.is_ok_and(|it| it.majority.len() == 3)).await;
     }
 
     /// Starts the nodes twice. Each time a client counts on, and each node has all counts.
@@ -137,7 +156,7 @@ async fn a_directory_keeps_the_name_of_its_node() {
 /// The copy has a later start than its peers know, so only its own mark shows that it is older.
 #[tokio::test]
 async fn an_older_copy_abstains_until_it_has_caught_up() {
-    for release in ["bb99846e", "845aac3e", "33df8490"] {
+    for release in ["bb99846e", "845aac3e", "33df8490", "9d79b000"] {
         abstains(release, "copy").await;
     }
 }
@@ -148,6 +167,7 @@ async fn a_node_with_a_cut_log_abstains_until_it_has_caught_up() {
     for name in ["cut", "marked"] {
         abstains("845aac3e", name).await;
         abstains("33df8490", name).await;
+        abstains("9d79b000", name).await;
     }
 }
 
@@ -169,7 +189,7 @@ async fn abstains(release: &str, name: &str) {
 
 #[tokio::test]
 async fn a_voter_with_most_of_the_weight_leads_alone() {
-    for release in ["bb99846e", "845aac3e", "33df8490"] {
+    for release in ["bb99846e", "845aac3e", "33df8490", "9d79b000"] {
         weights(release).await;
     }
 }
@@ -184,6 +204,17 @@ async fn weights(release: &str) {
         cluster.count_on(protocol).await;
     }))
     .await;
+}
+
+/// Node 1 stopped before the last commands, so it can get them only from the witness.
+#[tokio::test]
+async fn a_witness_keeps_the_entries_that_a_replica_lacks() {
+    let cluster = Cluster::unpack(&recorded!("9d79b000", "witness.txt"), "witness", true);
+    let starts = [1, 3].map(|id| serve(cluster.node(id).witness(id == 3)));
+    let servers = soon(join_all(starts)).await;
+    let client = patient(&servers[0]);
+    assert_eq!(client.query("early").await, Ok(3));
+    assert_eq!(client.submit("late".into()).await, Ok(3));
 }
 
 fn database(recording: &str, node: impl Display) -> Disk {
@@ -243,10 +274,38 @@ async fn durable_state(release: &str) {
     join_clusters([continue_on(databases), continue_on(Default::default())]).await;
 }
 
+/// The logs begin with markers, so only the databases have the early rows.
+#[tokio::test]
+async fn databases_keep_serving_as_the_snapshots() {
+    let recording = recorded!("9d79b000", "markers.txt");
+    let protocols = [Protocol::Raft, Protocol::MultiPaxos, Protocol::Zab];
+    join_clusters(protocols.map(async |protocol| {
+        let cluster = Cluster::unpack(&recording, protocol.as_str(), true);
+        let disks = [1, 2, 3].map(|id| database(&recording, format!("{protocol}/{id}")));
+        let started = cluster.start(|id, node| {
+            let disk = &disks[id as usize - 1];
+            disk.lock().syncs_bytes = Some(100);
+            node.protocol(protocol).start_durable(disk.open())
+        });
+        let servers = started.await;
+
+        let add = Command::Add("new".into());
+        patient(&servers[2]).submit(add).await.unwrap();
+        let rows = lines(&recording, &format!("answer {protocol} "))[0];
+        for client in servers.iter().map(patient) {
+            assert_eq!(client.query(&()).await.unwrap(), format!("{rows} new"));
+        }
+        cluster.assert_agreement().await;
+        // A repair from a peer would hide a database that the node cannot continue.
+        assert_eq!(disks.map(|disk| disk.count("restore")), [0; 3]);
+    }))
+    .await;
+}
+
 /// The founder would stop if the cluster had no origin, or one with another digest.
 #[tokio::test]
 async fn a_late_founder_with_the_imported_rows_is_accepted() {
-    join_clusters(["bb99846e", "845aac3e", "33df8490"].map(late_founder)).await;
+    join_clusters(["bb99846e", "845aac3e", "33df8490", "9d79b000"].map(late_founder)).await;
 }
 
 async fn late_founder(release: &str) {
@@ -295,6 +354,7 @@ async fn holders_keep_their_locks_and_tokens_grow() {
         ("bb99846e", 4, 33),
         ("845aac3e", 4, 8),
         ("33df8490", 4, 10),
+        ("9d79b000", 4, 8),
     ];
     join_all(tokens.map(|(release, early, late)| locks(release, Token(early), Token(late)))).await;
 }
@@ -320,7 +380,7 @@ async fn locks(release: &str, early: Token, late: Token) {
 
 #[tokio::test]
 async fn limiters_keep_their_usage() {
-    join_all(["4cfb0ae", "d84831b1", "bb99846e", "845aac3e", "33df8490"].map(limits)).await;
+    join_all(["4cfb0ae"].into_iter().chain(LATER).map(limits)).await;
 }
 
 async fn limits(release: &str) {

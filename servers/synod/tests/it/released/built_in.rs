@@ -1,14 +1,16 @@
 //! The built-in services as a release has stored them. Their entries must keep their effects, so
 //! each replica must give the answers that the release gave.
 
+use std::time::Duration;
+
 use futures::future::{join_all, select_all};
 use serde::{Deserialize, Serialize};
 use synod::id::{Layout, Seats, Segments, TokioClock, UnixTime, Worker};
 use synod::limit::distributed::{self, Distributed, Outage};
 use synod::lock::backend::LockServer as _;
-use synod::lock::protocol::{LeaseState, Operation, Outcome};
-use synod::lock::{Fence, Token};
-use synod::store::Store as _;
+use synod::lock::protocol::{LeaseState, Operation, Outcome, Terms, Waiting};
+use synod::lock::{Fence, Locks, Mode, Token};
+use synod::store::{Delay, Store as _};
 use synod::{
     BuiltIn, Client, Protocol, Replicated, RequestError, RestoreOptions, Server, ServerBuilder,
     limit,
@@ -21,7 +23,11 @@ use super::{Cluster, QUOTAS, database};
 use crate::fake::{Command, Disk, Fake};
 use crate::support::*;
 
-const RELEASE: &str = "33df8490";
+/// The releases with built-in services. The first has stored them in format 1.
+const RELEASES: [&str; 2] = ["33df8490", "9d79b000"];
+
+/// The length of a new lease. The recorded clusters have counted a longer time since their restore.
+const BRIEF: Duration = Duration::from_secs(1);
 
 /// The rows of a [`Fake`] in memory. The release has added each row once.
 #[derive(Default, Serialize, Deserialize)]
@@ -60,8 +66,8 @@ enum Node {
 }
 
 impl Recorded {
-    fn unpack(file: &str, name: &'static str, protocol: Protocol) -> Self {
-        let recording = recorded!(RELEASE, file);
+    fn unpack(release: &str, file: &str, name: &'static str, protocol: Protocol) -> Self {
+        let recording = recorded!(release, file);
         let cluster = Cluster::unpack(&recording, name, true);
         Self {
             recording,
@@ -75,6 +81,20 @@ impl Recorded {
         let node = self.cluster.node(id).protocol(self.protocol);
         let services = [BuiltIn::Locks, BuiltIn::Limits, BuiltIn::Store];
         services.into_iter().fold(node, ServerBuilder::service)
+    }
+
+    /// Restores the recorded backup of a cluster into the directories of a new one.
+    async fn restore(release: &str, name: &'static str, protocol: &str) -> Self {
+        let mut recorded = Self::unpack(release, "built_in.txt", "backup", Protocol::Raft);
+        recorded.name = name;
+        for id in 1..=3 {
+            let file = recorded.cluster.site.root.path().join(name);
+            let options = RestoreOptions::new("today");
+            let report = recorded.builder(id).restore(file, options).await.unwrap();
+            assert_eq!(report.backup.cluster.as_deref(), Some("test"));
+            assert_eq!(report.backup.protocol.as_deref(), Some(protocol));
+        }
+        recorded
     }
 
     async fn start(&self, disks: &[Disk; 3]) -> Vec<Node> {
@@ -110,8 +130,7 @@ impl Recorded {
             let answers = describe(&node.client()).await;
             assert_eq!(answers, self.answers(""), "{}", self.name);
         }
-        let admin = self.cluster.client().build_admin().unwrap();
-        eventually(async || admin.verify().await.is_ok_and(|it| it.majority.len() == 3)).await;
+        self.cluster.assert_agreement().await;
     }
 
     /// Returns the rest of each answer of the release that begins with `prefix`.
@@ -140,9 +159,9 @@ impl Recorded {
         assert_eq!(add_fenced(client, &fence).await, Ok(rows + 1));
         assert_eq!(take_ticket(client).await, self.next_ticket());
 
-        let locks = open_locks(client.locks());
-        let held = locks.acquire("new", PATIENCE).await.unwrap();
-        assert!(held.fence().token() > fence.token());
+        let outcome = acquire_briefly(client).await;
+        let is_greater = matches!(outcome, Outcome::Granted(token) if token > fence.token());
+        assert!(is_greater, "{outcome:?} after {fence:?}");
     }
 }
 
@@ -213,10 +232,29 @@ async fn add_fenced(client: &Client<Fake>, fence: &Fence) -> Result<usize, Reque
     client.submit_fenced(fence, command).await
 }
 
+async fn acquire_briefly(client: &Client<Fake>) -> Outcome {
+    let terms = Terms {
+        mode: Mode::Exclusive,
+        ttl: BRIEF,
+        label: "new".into(),
+        waiting: Waiting::No,
+    };
+    let request = lock_request("new", 1, Operation::Acquire(terms));
+    client.locks().execute(&request).await.unwrap()
+}
+
 async fn take_ticket(client: &Client<Fake>) -> u64 {
     let segments = Segments::new(client.store(), TokioClock::new());
     let (tickets, _refills) = segments.take("tickets").await.unwrap();
     tickets.next().unwrap().into()
+}
+
+/// Pairs each case with each release.
+fn in_each_release<T: Copy, const N: usize>(
+    cases: [T; N],
+) -> impl Iterator<Item = (&'static str, T)> {
+    let with_cases = move |release| cases.map(|case| (release, case));
+    RELEASES.into_iter().flat_map(with_cases)
 }
 
 #[tokio::test]
@@ -225,20 +263,35 @@ async fn the_services_keep_their_tokens_records_and_usage() {
         ("memory", Protocol::Raft),
         ("database", Protocol::MultiPaxos),
     ];
-    join_clusters(clusters.map(async |(name, protocol)| {
-        let recorded = Recorded::unpack("built_in.txt", name, protocol);
-        let nodes = recorded.replay().await;
-        let client = nodes[0].client();
-        recorded.continue_with(&client, "late").await;
+    join_clusters(
+        in_each_release(clusters).map(async |(release, (name, protocol))| {
+            let recorded = Recorded::unpack(release, "built_in.txt", name, protocol);
+            let nodes = recorded.replay().await;
+            let client = nodes[0].client();
+            recorded.continue_with(&client, "late").await;
 
-        // Ten seconds before the recorded reservation, so the clock alone would lead into it.
-        let wall = || UnixTime::from_millis(1_800_000_590_000);
-        let seats = Seats::new(client.store(), TokioClock::new()).wall_clock(wall);
-        let seats = seats.worker(Worker(2));
-        let (ids, _refills) = seats.take("orders", Layout::BIGINT).await.unwrap();
-        assert!(ids.reservation().from.as_millis() >= 1_800_000_630_000);
-    }))
+            // Ten seconds before the recorded reservation, so the clock alone would lead into it.
+            let wall = || UnixTime::from_millis(1_800_000_590_000);
+            let seats = Seats::new(client.store(), TokioClock::new()).wall_clock(wall);
+            let seats = seats.worker(Worker(2));
+            let (ids, _refills) = seats.take("orders", Layout::BIGINT).await.unwrap();
+            assert!(ids.reservation().from.as_millis() >= 1_800_000_630_000);
+        }),
+    )
     .await;
+}
+
+/// Its log has entries in format 1, the switch to format 2, and entries in that format.
+#[tokio::test]
+async fn an_upgraded_cluster_keeps_its_tokens_and_its_lock_on_the_store() {
+    let recorded = Recorded::unpack("9d79b000", "built_in.txt", "upgraded", Protocol::Raft);
+    let nodes = recorded.replay().await;
+    let client = nodes[0].client();
+    recorded.continue_with(&client, "upgraded").await;
+
+    let on_store = Locks::start(client.store()).unwrap();
+    let refusal = on_store.try_acquire("upgraded-store", PATIENCE).await;
+    assert_says(refusal, "released");
 }
 
 #[tokio::test]
@@ -248,11 +301,13 @@ async fn the_entries_after_a_restore_keep_their_effects() {
         ("database", Protocol::Raft),
         ("plain", Protocol::MultiPaxos),
     ];
-    join_clusters(clusters.map(async |(name, protocol)| {
-        let recorded = Recorded::unpack("restored.txt", name, protocol);
-        let nodes = recorded.replay().await;
-        recorded.continue_with(&nodes[0].client(), "second").await;
-    }))
+    join_clusters(
+        in_each_release(clusters).map(async |(release, (name, protocol))| {
+            let recorded = Recorded::unpack(release, "restored.txt", name, protocol);
+            let nodes = recorded.replay().await;
+            recorded.continue_with(&nodes[0].client(), "second").await;
+        }),
+    )
     .await;
 }
 
@@ -264,8 +319,10 @@ async fn the_recorded_digests_stop_a_replay_with_another_effect() {
         ("restored.txt", "memory", Protocol::Zab),
         ("restored.txt", "plain", Protocol::MultiPaxos),
     ];
-    join_clusters(clusters.map(async |(file, name, protocol)| {
-        let recorded = Recorded::unpack(file, name, protocol);
+    let upgraded = ("9d79b000", ("built_in.txt", "upgraded", Protocol::Raft));
+    let clusters = in_each_release(clusters).chain([upgraded]);
+    join_clusters(clusters.map(async |(release, (file, name, protocol))| {
+        let recorded = Recorded::unpack(release, file, name, protocol);
         // The nodes that stop first can leave the last one without a quorum.
         let run = async |id| match recorded.builder(id).start(Rows::<2>::default()).await {
             Ok(server) => server.stopped().await.unwrap_err().to_string(),
@@ -281,41 +338,60 @@ async fn the_recorded_digests_stop_a_replay_with_another_effect() {
 /// The gap in its indexes is small, so only the file `members` shows the restore.
 #[tokio::test]
 async fn the_first_service_learns_of_a_restore_by_the_release() {
-    let recorded = Recorded::unpack("restored.txt", "unused", Protocol::Raft);
-    let nodes = recorded.start(&Default::default()).await;
-    let restore = nodes[0].client().store().last_restore().await;
-    assert!(restore.unwrap().is_some());
+    for release in RELEASES {
+        let recorded = Recorded::unpack(release, "restored.txt", "unused", Protocol::Raft);
+        let nodes = recorded.start(&Default::default()).await;
+        let restore = nodes[0].client().store().last_restore().await;
+        assert!(restore.unwrap().is_some(), "{release}");
+    }
 }
 
 #[tokio::test]
 async fn a_backup_keeps_its_services_and_ends_their_grants() {
     let backups = [("memory", "raft"), ("database", "multi-paxos")];
-    join_clusters(backups.map(async |(name, protocol)| {
-        let mut recorded = Recorded::unpack("built_in.txt", "backup", Protocol::Raft);
-        recorded.name = name;
-        for id in 1..=3 {
-            let file = recorded.cluster.site.root.path().join(name);
-            let options = RestoreOptions::new("today");
-            let report = recorded.builder(id).restore(file, options).await.unwrap();
-            assert_eq!(report.backup.cluster.as_deref(), Some("test"));
-            assert_eq!(report.backup.protocol.as_deref(), Some(protocol));
-        }
-        let nodes = recorded.start(&Default::default()).await;
-        let client = nodes[0].client();
+    join_clusters(
+        in_each_release(backups).map(async |(release, (name, protocol))| {
+            let recorded = Recorded::restore(release, name, protocol).await;
+            let nodes = recorded.start(&Default::default()).await;
+            let client = nodes[0].client();
 
-        let fenced = add_fenced(&client, &recorded.fence("late")).await;
-        assert!(matches!(fenced, Err(RequestError::Fenced { .. })));
-        let answers = describe(&client).await;
-        assert!(answers.contains(&"lock late 1 Exclusive Lingering".into()));
-        for kind in ["rows ", "limit "] {
-            let found = answers.iter().filter_map(|it| it.strip_prefix(kind));
-            assert_eq!(Vec::from_iter(found), recorded.answers(kind));
-        }
-        for name in ["early", "late"] {
-            let record = client.store().read(name).await.unwrap();
-            assert!(record.value == name && record.version > 1, "{record:?}");
-        }
-        assert!(take_ticket(&client).await > recorded.next_ticket());
-    }))
+            let fenced = add_fenced(&client, &recorded.fence("late")).await;
+            assert!(matches!(fenced, Err(RequestError::Fenced { .. })));
+            let answers = describe(&client).await;
+            assert!(answers.contains(&"lock late 1 Exclusive Lingering".into()));
+            for kind in ["rows ", "limit "] {
+                let found = answers.iter().filter_map(|it| it.strip_prefix(kind));
+                assert_eq!(Vec::from_iter(found), recorded.answers(kind));
+            }
+            for name in ["early", "late"] {
+                let record = client.store().read(name).await.unwrap();
+                assert!(record.value == name && record.version > 1, "{record:?}");
+            }
+            assert!(take_ticket(&client).await > recorded.next_ticket());
+        }),
+    )
     .await;
+}
+
+/// Without the recorded lengths, each request would wait only for the length of its own lease.
+#[tokio::test]
+async fn a_backup_in_format_2_keeps_the_lengths_of_the_longest_leases() {
+    let recorded = Recorded::restore("9d79b000", "long", "raft").await;
+    let nodes = recorded.start(&Default::default()).await;
+    let client = nodes[0].client();
+    let store = client.store();
+    let longest = Duration::from_mins(20);
+    eventually(async || {
+        let write = store.write_lease("new", 0, "".into(), BRIEF).await;
+        let Ok(Err(Delay::For(rest))) = write else {
+            panic!("the store has not delayed a lease: {write:?}");
+        };
+        assert!(rest > longest / 2, "{rest:?}");
+        rest < longest - BRIEF
+    })
+    .await;
+
+    // The time since the restore now exceeds the time-to-live of this request.
+    let outcome = acquire_briefly(&client).await;
+    assert!(matches!(outcome, Outcome::Blocked { .. }), "{outcome:?}");
 }
