@@ -198,6 +198,8 @@ fn seconds(cx: &Context<Tables<Jobs>>) -> u64 {
 
 /// Runs the jobs on a node of their own.
 async fn run_jobs(directory: &std::path::Path) -> Result<(), Box<dyn std::error::Error>> {
+    use futures::TryStreamExt as _;
+
     let tables = Tables::<Jobs>::open(directory.join("tables"))?;
     let server = Server::standalone("jobs", directory.join("log"));
     let server = server.start_durable(tables).await?;
@@ -217,7 +219,7 @@ async fn run_jobs(directory: &std::path::Path) -> Result<(), Box<dyn std::error:
         client.submit(Work::Finish { id, result, keep_s }).await??;
     }
     let mut watch = client.watch(&id);
-    while let Some(Some(_)) = synod::futures::TryStreamExt::try_next(&mut watch).await? {}
+    while let Some(Some(_)) = watch.try_next().await? {}
     assert!(client.query(&0).await?.is_some());
     Ok(server.shutdown().await?)
 }

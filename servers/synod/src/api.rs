@@ -96,18 +96,19 @@ pub(crate) struct Step {
 #[derive(Clone, Debug)]
 pub(crate) struct Mistake {
     pub(crate) text: String,
-    /// Whether one program has both of the declarations that conflict.
-    pub(crate) is_on_all_builds: bool,
+    /// Whether this build has both of the declarations that conflict.
+    pub(crate) is_within_build: bool,
 }
 
 impl Mistake {
-    /// Returns an error if other nodes may apply the command, so that this node must stop.
-    pub(crate) fn check(&self, has_other_builds: impl FnOnce() -> bool) -> Result<(), String> {
-        if self.is_on_all_builds || !has_other_builds() {
+    /// Returns an error if another build may have applied the command, so that this node must stop.
+    pub(crate) fn check(&self, is_disputed: impl FnOnce() -> bool) -> Result<(), String> {
+        if self.is_within_build || !is_disputed() {
             return Ok(());
         }
         Err(format!(
-            "{}; other nodes run another build, so start this node with theirs",
+            "{}; another build may have applied this command, so start the node with the build that has \
+             written the table",
             self.text
         ))
     }

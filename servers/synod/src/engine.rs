@@ -206,7 +206,8 @@ impl Engine {
         self.shared.version.store(records.version(), Relaxed);
         let has_format_2 = records.format_2_since().is_some();
         self.shared.has_format_2.store(has_format_2, Relaxed);
-        (self.shared.stores_types).store(records.stores_types(), Relaxed);
+        let stores_types = records.all.contains_key(records::STORES_TYPES);
+        self.shared.stores_types.store(stores_types, Relaxed);
         self.shared.clock.store(self.sessions.clock(), Relaxed);
         self.shared.change(|state| state.records = records);
         self.update_isolation();
@@ -398,7 +399,7 @@ impl Engine {
         let what = || format!("entry {}, command {}", index.0, describe(command));
         let apply = || naming(what, || self.app.apply(command, &mut step));
         let response = self.written.add(self.shared.is_watched(), apply)?;
-        (step.mistake.iter()).try_for_each(|it| naming(what, || self.shared.report(it)))?;
+        (step.mistake.iter()).try_for_each(|it| naming(what, || self.report(it, index)))?;
         self.shared.set_timers(&step);
         if self.options.feed_bytes > 0 {
             let item = records::feed_item(command, &response);

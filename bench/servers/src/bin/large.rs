@@ -6,18 +6,19 @@ use std::num::NonZeroUsize;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use std::{env, fs, iter};
 
 use bytes::Bytes;
-use futures::StreamExt as _;
+use futures::{StreamExt as _, TryStreamExt as _, stream};
 use synod::durable::{Durable, Export, Result};
 use synod::tables::{Error, OnTables, Table, Tables, Transaction, View};
 use synod::{Admin, Api, Client, ClientBuilder, Context, Server};
 use synod_testkit::net::free_address;
 use tokio::time::{interval, sleep};
 
-const USAGE: &str = "usage: large syncer|default STATE_MB OVERWRITES_MB [FOUNDERS]";
+const USAGE: &str =
+    "usage: large syncer|default STATE_MB OVERWRITES_MB [FOUNDERS], or large alone STATE_MB";
 const CLUSTER: &str = "large";
 const VALUE_BYTES: u64 = 16_000;
 const PATIENCE: Duration = Duration::from_secs(1800);
@@ -37,6 +38,7 @@ async fn main() -> Result<()> {
             let founders = rest.first().unwrap_or(&"3").parse::<NonZeroUsize>()?.get();
             count(mode, founders, rows(state)?, rows(overwrites)?).await
         }
+        ["alone", state] => fill_alone(rows(state)?).await,
         ["serve", mode, name, peers, clients] => serve(mode, name, peers, clients).await,
         _ => Err(USAGE.into()),
     }
@@ -94,13 +96,63 @@ async fn count(mode: &str, founders: usize, rows: u64, overwrites: u64) -> Resul
     Err("a node has taken part in no comparison".into())
 }
 
+/// Fills one node with random keys in ten parts, and then removes nine tenths of the rows.
+async fn fill_alone(rows: u64) -> Result<()> {
+    let root = tempfile::tempdir()?;
+    let peers = [format!("n0={}", free_address())];
+    let nodes = [Node::start(root.path(), "alone", 0, &peers)?];
+    let builder = || ClientBuilder::new(CLUSTER, nodes[0].clients.as_str());
+    let client = builder().build()?.with_timeout(PATIENCE);
+    let admin = builder().build_admin()?.with_timeout(PATIENCE);
+    let key = |row: u64| row.wrapping_mul(0x9e37_79b9_7f4a_7c15);
+
+    println!("phase node snapshots log tables both memory transfers leaders");
+    for part in 0..10 {
+        let keys = (part * rows / 10..(part + 1) * rows / 10).map(key);
+        let writes = keys.map(|key| (key, random_value()));
+        phase("fill", &admin, &nodes, timed(&client, writes)).await?;
+    }
+    let removals = (rows / 10..rows).map(|row| (key(row), Bytes::new()));
+    phase("remove", &admin, &nodes, timed(&client, removals)).await?;
+
+    let (tables, began) = (nodes[0].directory.join("tables"), Instant::now());
+    while size(&tables) > rows / 10 * VALUE_BYTES * 2 && began.elapsed() < PATIENCE {
+        sleep(Duration::from_millis(200)).await;
+    }
+    let (mb, seconds) = (size(&tables) / 1_000_000, began.elapsed().as_secs());
+    println!("{mb} MB of tables remain after {seconds} s");
+    Ok(())
+}
+
+/// Submits commands with 64 in flight, and prints their total time and that of the slowest ones.
+async fn timed(
+    client: &Client<Tables<Store>>,
+    commands: impl Iterator<Item = (u64, Bytes)>,
+) -> Result<()> {
+    let submit = async |command| {
+        let began = Instant::now();
+        client.submit(command).await??;
+        Result::Ok(began.elapsed())
+    };
+    let began = Instant::now();
+    let times = stream::iter(commands).map(submit).buffer_unordered(64);
+    let mut times: Vec<_> = times.try_collect().await?;
+    times.sort_unstable();
+    let [p99, slowest] = [99, 100].map(|it| times[(times.len() - 1) * it / 100]);
+    let total = began.elapsed();
+    println!("{total:.0?} in all; 99 % within {p99:.0?}, and the slowest {slowest:.1?}");
+    Ok(())
+}
+
+fn random_value() -> Bytes {
+    let mut value = vec![0; VALUE_BYTES as usize];
+    fastrand::fill(&mut value);
+    value.into()
+}
+
 /// Sets each key to a random value.
 async fn write(client: &Client<Tables<Store>>, keys: impl Iterator<Item = u64>) -> Result<()> {
-    let mut results = client.submit_all(keys.map(|key| {
-        let mut value = vec![0; VALUE_BYTES as usize];
-        fastrand::fill(&mut value);
-        (key, value.into())
-    }));
+    let mut results = client.submit_all(keys.map(|key| (key, random_value())));
     while let Some(result) = results.next().await {
         result??;
     }
@@ -205,7 +257,11 @@ async fn serve(mode: &str, name: &str, peers: &str, clients: &str) -> Result<()>
         .clients(clients)
         .data("log")
         .on_log(move |line| eprintln!("{prefix}: {line}"));
-    if mode == "syncer" {
+    if mode == "alone" {
+        // The snapshots of a node without peers would take twice the disk of its tables.
+        let builder = builder.node(|node| node.snapshot_on_request());
+        builder.start_durable(tables).await?.stopped().await?;
+    } else if mode == "syncer" {
         builder.start_durable(tables).await?.stopped().await?;
     } else {
         let state = WithoutSyncer(tables);
@@ -214,7 +270,7 @@ async fn serve(mode: &str, name: &str, peers: &str, clients: &str) -> Result<()>
     Ok(())
 }
 
-/// A key-value store.
+/// A key-value store, in which an empty value removes its key.
 struct Store;
 
 impl OnTables for Store {
@@ -229,6 +285,10 @@ impl OnTables for Store {
         (key, value): Self::Command,
         _: &mut Context<Tables<Self>>,
     ) -> std::result::Result<(), String> {
+        if value.is_empty() {
+            ROWS.remove(tx, &key);
+            return Ok(());
+        }
         Ok(ROWS.insert(tx, &key, &value)?)
     }
 

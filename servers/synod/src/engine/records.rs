@@ -30,6 +30,9 @@ use synod_core::{Decode, Encode as _, LogIndex, NodeId};
 
 use super::origin::Origin;
 
+/// The key of the record that lets tables store their types.
+pub(super) const STORES_TYPES: &[u8] = b"y";
+
 /// The size of an item of the feed in addition to its bytes.
 const OVERHEAD: u64 = 128;
 
@@ -56,14 +59,6 @@ impl Records {
 
     pub(super) fn begin_format_2(&mut self, index: LogIndex) {
         self.set(b"e".into(), Some(index.to_bytes()));
-    }
-
-    pub(super) fn stores_types(&self) -> bool {
-        self.all.contains_key(&b"y"[..])
-    }
-
-    pub(super) fn begin_storing_types(&mut self) {
-        self.set(b"y".into(), Some(Bytes::new()));
     }
 
     pub(crate) fn last_old(&self) -> LogIndex {

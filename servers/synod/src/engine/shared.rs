@@ -15,9 +15,9 @@ use synod_monitor::Throttle;
 use super::control::{Control, Transfer};
 use super::database::Database;
 use super::origin::Origin;
-use super::records::Records;
+use super::records::{Records, STORES_TYPES};
 use super::watches::Watches;
-use crate::api::{Mistake, Step};
+use crate::api::Step;
 use crate::builtin::Services;
 use crate::durable;
 use crate::runtime::lock;
@@ -227,16 +227,9 @@ impl Shared {
 
     pub(super) fn begin_storing_types(&self, index: LogIndex) {
         if !self.stores_types.swap(true, Relaxed) {
-            self.lock().records.begin_storing_types();
+            (self.lock().records).set(STORES_TYPES.into(), Some(Bytes::new()));
             self.tell(News::Types(index));
         }
-    }
-
-    /// Warns of a mistake in a schema, or returns the error with which it stops the node.
-    pub(super) fn report(&self, mistake: &Mistake) -> durable::Result<()> {
-        mistake.check(|| self.has_other_builds.get().is_some_and(|ask| ask()))?;
-        self.tell(News::Mistake(mistake.text.clone()));
-        Ok(())
     }
 
     pub(crate) fn clock(&self) -> u64 {

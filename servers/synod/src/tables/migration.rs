@@ -22,6 +22,8 @@ const FORMAT: u8 = 1;
 /// The last bytes of each batch.
 const TRAILER: &[u8] = b"FJL\x03";
 
+const ZEROS: [u8; 4096] = [0; 4096];
+
 /// A power cut can leave a hole in the unsynced end of the newest journal, which looks like rot.
 const TORN: &str =
     "; after a power cut, first start and stop the node with 0.1.5, which repairs that";
@@ -68,10 +70,14 @@ fn read_journals(database: &Path, first: u64) -> Result<Writes> {
 
         // A journal ends with zeros. A crash may also have left the beginning of a batch in the
         // newest one, whose commands the log still has.
+        let written = rest
+            .chunks(ZEROS.len())
+            .rposition(|it| *it != ZEROS[..it.len()]);
         let is_sound = if journal == newest {
-            !rest.windows(TRAILER.len()).any(|it| it == TRAILER)
+            let end = written.map_or(0, |last| rest.len().min((last + 1) * ZEROS.len()));
+            !rest[..end].windows(TRAILER.len()).any(|it| it == TRAILER)
         } else {
-            rest.iter().all(|byte| *byte == 0)
+            written.is_none()
         };
         if !is_sound {
             let offset = bytes.len() - rest.len();

@@ -5,13 +5,11 @@
 //! | line | content |
 //! |---|---|
 //! | the first | the [parts of its key](super::Key::write_type) |
-//! | `+` and Rust types | a declaration that has inserted a row |
-//! | `-` and Rust types | a declaration that has failed a command by a mistake |
+//! | `+`, a build, a blank and Rust types | a declaration that has inserted a row, and the last build that has done so |
+//! | `-` and the same | a declaration that has failed a command by a mistake |
 //!
 //! The hash of that row is 0, because the names of Rust types depend on the build. So the row
 //! travels in snapshots without changing a digest, also through release 0.1.5.
-
-use std::collections::BTreeSet;
 
 use lsm_tree::Slice;
 
@@ -22,9 +20,6 @@ pub(super) const UNKNOWN: &str = "_,";
 
 const WRITER: char = '+';
 const MISTAKEN: char = '-';
-
-/// The names and the Rust types of the declarations through which this program has inserted rows.
-pub(super) type Writers = BTreeSet<(&'static str, &'static str)>;
 
 /// The name and the types of a [`Table`](super::Table), before any `of`.
 #[derive(Clone, Debug)]
@@ -46,30 +41,34 @@ impl Declaration {
         [TYPES.start, self.table.as_bytes()].concat()
     }
 
-    /// Returns the value of that row after an insert, if it changes.
-    pub(super) fn as_writer(&self, stored: Option<Types<'_>>) -> Option<Slice> {
+    /// Returns the value of that row after an insert by this build, if it changes.
+    pub(super) fn as_writer(&self, stored: Option<Types<'_>>, build: &str) -> Option<Slice> {
         // The table was empty if it has other keys.
         let stored = stored.filter(|it| it.allows(&self.key));
         let known = stored
             .map(Types::key)
             .filter(|_| self.key.contains(UNKNOWN));
-        self.with_line(known.unwrap_or(&self.key), WRITER, stored)
+        let key = known.unwrap_or(&self.key);
+        let is_noted = |it: Types<'_>| {
+            it.key() == key && it.declarations(WRITER).any(|it| it == (build, self.rust))
+        };
+        (!stored.is_some_and(is_noted)).then(|| self.with_line(key, WRITER, build, stored))
     }
 
     /// Returns the value of that row after a mistake, unless it has this one already.
-    pub(super) fn as_mistaken(&self, stored: Option<Types<'_>>) -> Option<Slice> {
-        self.with_line(stored.map_or(UNKNOWN, Types::key), MISTAKEN, stored)
+    pub(super) fn as_mistaken(&self, stored: Option<Types<'_>>, build: &str) -> Option<Slice> {
+        let key = stored.map_or(UNKNOWN, Types::key);
+        let is_noted = |it: Types<'_>| it.declarations(MISTAKEN).any(|(_, it)| it == self.rust);
+        (!stored.is_some_and(is_noted)).then(|| self.with_line(key, MISTAKEN, build, stored))
     }
 
-    fn with_line(&self, key: &str, role: char, stored: Option<Types<'_>>) -> Option<Slice> {
-        let has_line = stored.is_some_and(|it| it.declarations(role).any(|it| it == self.rust));
-        if has_line && stored.map(Types::key) == Some(key) {
-            return None;
-        }
-        let lines = stored.map_or("", |it| &it.0[it.key().len()..]);
-        let own = (!has_line).then(|| format!("\n{role}{}", self.rust));
-        let text = [key, lines, &own.unwrap_or_default()].concat();
-        Some([&[0; HASH_BYTES], text.as_bytes()].concat().into())
+    fn with_line(&self, key: &str, role: char, build: &str, stored: Option<Types<'_>>) -> Slice {
+        let own = format!("{role}{build} {}", self.rust);
+        let is_other = |line: &&str| read_line(line, role).is_none_or(|(_, it)| it != self.rust);
+        let others = stored.iter().flat_map(|it| it.0.lines().skip(1));
+        let lines = [key].into_iter().chain(others.filter(is_other));
+        let text = Vec::from_iter(lines.chain([&own[..]])).join("\n");
+        [&[0; HASH_BYTES], text.as_bytes()].concat().into()
     }
 }
 
@@ -94,12 +93,42 @@ impl<'a> Types<'a> {
         }
     }
 
-    /// Returns the Rust types of a declaration other than `own` that has inserted a row.
-    pub(super) fn other_writer(self, own: &Declaration) -> Option<&'a str> {
-        self.declarations(WRITER).find(|it| *it != own.rust)
+    /// Returns the builds and the Rust types of the other declarations that have inserted a row.
+    pub(super) fn other_writers(
+        self,
+        own: &Declaration,
+    ) -> impl Iterator<Item = (&'a str, &'a str)> {
+        self.declarations(WRITER).filter(|(_, it)| *it != own.rust)
     }
 
-    fn declarations(self, role: char) -> impl Iterator<Item = &'a str> {
-        (self.0.lines().skip(1)).filter_map(move |line| line.strip_prefix(role))
+    fn declarations(self, role: char) -> impl Iterator<Item = (&'a str, &'a str)> {
+        (self.0.lines().skip(1)).filter_map(move |line| read_line(line, role))
+    }
+}
+
+/// Returns the build and the Rust types of a line with this role.
+fn read_line(line: &str, role: char) -> Option<(&str, &str)> {
+    line.strip_prefix(role)?.split_once(' ')
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_types_of_a_table_have_these_bytes() {
+        let declare = |key: &str, rust| Declaration {
+            table: "t",
+            key: key.into(),
+            rust,
+        };
+        let (first, second) = (declare("u64,", "(u64, A)"), declare("i64,", "(i64, A)"));
+        let row = first.as_writer(None, "a1").unwrap();
+        assert_eq!(first.as_writer(Types::read(&row), "a1"), None);
+        let row = second.as_mistaken(Types::read(&row), "a1").unwrap();
+        assert_eq!(second.as_mistaken(Types::read(&row), "b2"), None);
+        let row = first.as_writer(Types::read(&row), "b2").unwrap();
+        assert_eq!(first.row_key(), b"at");
+        assert_eq!(row, b"\0\0\0\0\0\0\0\0u64,\n-a1 (i64, A)\n+b2 (u64, A)");
     }
 }

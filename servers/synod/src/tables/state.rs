@@ -12,12 +12,13 @@ use bytes::Bytes;
 
 use super::fault::Fault;
 use super::merge::Row;
-use super::schema::{Declaration, Writers};
+use super::schema::{Declaration, Types};
 use super::store::{Store, UNIT_BYTES};
 use super::table::MAX_KEY_BYTES;
 use super::{Error, OnTables, Transaction, View, snapshot};
 use crate::api::{Api, Context, Mistake};
 use crate::durable::{self, Durable, Export, Result, Syncer};
+use crate::endpoint::build;
 use crate::error::StartError;
 use crate::runtime::fresh_seed;
 use crate::server::Server;
@@ -34,8 +35,7 @@ pub struct Tables<S> {
     /// Not 0 once a pass over all rows has found damage. All digests then differ from those of other nodes,
     /// until a restore replaces the rows.
     damage: Arc<AtomicU64>,
-    /// The declarations that have inserted rows, between two transactions.
-    writers: Writers,
+    build: Arc<str>,
     service: PhantomData<fn() -> S>,
 }
 
@@ -66,7 +66,7 @@ impl<S: OnTables> Tables<S> {
             transaction: None,
             store: Arc::new(Store::open(path, unit_bytes).map_err(failed)?),
             damage: Arc::default(),
-            writers: Writers::new(),
+            build: format!("{:x}", build::of::<Self>()).into(),
             service: PhantomData,
         })
     }
@@ -148,8 +148,7 @@ impl<S: OnTables> Durable for Tables<S> {
     }
 
     fn begin(&mut self) -> Result<()> {
-        let writers = std::mem::take(&mut self.writers);
-        self.transaction = Some(Transaction::new(self.store.freeze(), writers));
+        self.transaction = Some(Transaction::new(self.store.freeze(), self.build.clone()));
         Ok(())
     }
 
@@ -185,7 +184,6 @@ impl<S: OnTables> Durable for Tables<S> {
 
     fn commit(&mut self, records: &[(Vec<u8>, Option<Bytes>)]) -> Result<()> {
         let tx = self.transaction.take().ok_or("no transaction has begun")?;
-        self.writers = tx.writers;
         let (base, writes, found) = tx.view.into_parts();
         Ok(self.store.commit(base, writes, &found, records)?)
     }
@@ -212,7 +210,7 @@ impl<S: OnTables> Durable for Tables<S> {
             return Err("the tables of this node are damaged".into());
         }
         // After a crash, files that end before the node's snapshot would need a whole restore.
-        self.store.shared.tell(|state| state.wants_flush = true);
+        self.store.upkeep.tell(|state| state.wants_flush = true);
         let (mut pass, note) = (self.store.freeze().into_pass(), self.noting_damage());
         let digest = pass.totals.digest;
         Ok(Box::new(move |out| {
@@ -224,14 +222,16 @@ impl<S: OnTables> Durable for Tables<S> {
         // An earlier restore in this transaction has the same directory.
         self.begin()?;
         let rows = snapshot::read(input, &self.store)?;
-        self.transaction = Some(Transaction::new(rows, Writers::new()));
+        self.transaction = Some(Transaction::new(rows, self.build.clone()));
         // A pass over the old rows may still be under way.
         self.damage = Arc::default();
         Ok(())
     }
 
     fn digest(&self) -> Result<Export> {
-        let (mut pass, note) = (self.store.freeze().into_pass(), self.noting_damage());
+        let frozen = self.store.freeze();
+        frozen.files.check_presence()?;
+        let (mut pass, note) = (frozen.into_pass(), self.noting_damage());
         let (digest, damage) = (pass.totals.digest, Arc::clone(&self.damage));
         Ok(Box::new(move |out| {
             match pass.rows().inspect(note).find_map(std::result::Result::err) {
@@ -264,7 +264,7 @@ fn answer<S: OnTables>(store: &Store, query: &S::Query) -> Result<S::Answer> {
 /// | case | the other nodes | so |
 /// |---|---|---|
 /// | the declaration has failed a command before | have it, too | the command fails |
-/// | this program has inserted through another declaration | have two tables of one name, too | the command fails |
+/// | this build has inserted through another declaration | have two tables of one name, too | the command fails |
 /// | otherwise, the cluster has an earlier version | may apply the command with the earlier types | the node stops |
 /// | otherwise | have the same types if they have the same build | the engine decides |
 fn on_mistake<S: OnTables>(
@@ -273,13 +273,16 @@ fn on_mistake<S: OnTables>(
     why: &Error,
     cx: &mut Context<Tables<S>>,
 ) -> Result<()> {
-    let Some(types) = table.as_mistaken(tx.types(table)) else {
+    let Some(types) = table.as_mistaken(tx.types(table), &tx.build) else {
         return Ok(());
     };
-    let is_other = |(name, rust): &(&str, &str)| *name == table.table && *rust != table.rust;
+    let is_own = |it: Types<'_>| {
+        it.other_writers(table)
+            .any(|(build, _)| *build == *tx.build)
+    };
     let mistake = Mistake {
         text: why.to_string(),
-        is_on_all_builds: tx.writers.iter().any(is_other),
+        is_within_build: tx.types(table).is_some_and(is_own),
     };
     mistake.check(|| cx.version() < S::VERSION)?;
     tx.write(&table.row_key(), Some(types));

@@ -15,7 +15,7 @@ use super::frozen::{Frozen, RECORDS, TYPES, Totals};
 use super::gaps::Gaps;
 use super::generation::Generation;
 use super::merge::{Row, Writes};
-use super::upkeep::{PANICKED, Shared};
+use super::upkeep::{PANICKED, Upkeep};
 use super::{buffer, migration};
 use crate::runtime::lock;
 
@@ -24,7 +24,7 @@ pub(super) const UNIT_BYTES: u64 = 16 << 20;
 
 /// The open tables, which one thread writes and any thread reads. Their drop flushes them.
 pub(super) struct Store {
-    pub(super) shared: Arc<Shared>,
+    pub(super) upkeep: Arc<Upkeep>,
     threads: Vec<JoinHandle<()>>,
 }
 
@@ -49,22 +49,22 @@ impl Store {
         latest.files.tree.generation.remove_others()?;
 
         let mut own = Self {
-            shared: Arc::new(Shared::new(latest, unit_bytes)),
+            upkeep: Arc::new(Upkeep::new(latest, unit_bytes)),
             threads: Vec::new(),
         };
-        own.spawn("synod-flush", Shared::run_flushes)?;
-        own.spawn("synod-compact", Shared::run_compactions)?;
+        own.spawn("synod-flush", Upkeep::run_flushes)?;
+        own.spawn("synod-compact", Upkeep::run_compactions)?;
         Ok(own)
     }
 
-    fn spawn(&mut self, name: &str, work: fn(&Shared) -> Result<()>) -> Result<()> {
-        let shared = Arc::clone(&self.shared);
+    fn spawn(&mut self, name: &str, work: fn(&Upkeep) -> Result<()>) -> Result<()> {
+        let upkeep = Arc::clone(&self.upkeep);
         let run = move || {
             // Commits would otherwise wait for this thread forever.
-            let outcome = catch_unwind(AssertUnwindSafe(|| work(&shared)));
+            let outcome = catch_unwind(AssertUnwindSafe(|| work(&upkeep)));
             if let Err(why) = outcome.unwrap_or(Err(PANICKED)) {
                 tracing::error!(target: "synod", "{why}");
-                shared.fail(&why);
+                upkeep.fail(&why);
             }
         };
         (self.threads).push(thread::Builder::new().name(name.into()).spawn(run)?);
@@ -73,7 +73,7 @@ impl Store {
 
     /// Returns the tables after the last commit.
     pub(super) fn freeze(&self) -> Frozen {
-        self.shared.lock().latest.clone()
+        self.upkeep.lock().latest.clone()
     }
 
     pub(super) fn records(&self) -> Result<Vec<(Vec<u8>, Vec<u8>)>> {
@@ -101,18 +101,18 @@ impl Store {
 
         // The buffer would otherwise be shared, and could not change in place.
         drop(base);
-        let mut state = self.shared.await_room(buffer::size(&commit.writes))?;
+        let mut state = self.upkeep.await_room(buffer::size(&commit.writes))?;
         let latest = &mut state.latest;
         let removed_before = latest.removed_bytes;
         commit.apply(latest);
         found.iter().for_each(|gap| _ = latest.gaps.add(gap));
 
-        let is_full = latest.active.bytes >= self.shared.unit_bytes;
-        let step = self.shared.unit_bytes / 16;
+        let is_full = latest.active.bytes >= self.upkeep.unit_bytes;
+        let step = self.upkeep.unit_bytes / 16;
         let has_shrunk = latest.removed_bytes / step > removed_before / step;
         drop(state);
         if is_full || has_shrunk {
-            self.shared.tell(|state| {
+            self.upkeep.tell(|state| {
                 state.wants_flush |= is_full;
                 state.wants_compaction |= has_shrunk;
             });
@@ -123,7 +123,7 @@ impl Store {
     /// Keeps the gaps that a query has found in `base`, apart from the rows that were inserted since.
     pub(super) fn keep_gaps(&self, base: &Frozen, found: &Gaps) {
         for gap in found.iter() {
-            let latest = &mut self.shared.lock().latest;
+            let latest = &mut self.upkeep.lock().latest;
             // The buffers have all later commits, unless a flush has ended.
             if latest.flushes != base.flushes || !Arc::ptr_eq(&latest.files.tree, &base.files.tree)
             {
@@ -138,8 +138,8 @@ impl Store {
 
     /// Makes all commits durable, and returns the bytes of the rows.
     pub(super) fn sync(&self) -> Result<u64> {
-        self.shared.flush()?;
-        Ok(self.shared.lock().latest.totals.bytes)
+        self.upkeep.flush()?;
+        Ok(self.upkeep.lock().latest.totals.bytes)
     }
 
     /// Stores `rows`, which are in order, as the next generation. They count from its commit on. An
@@ -154,12 +154,12 @@ impl Store {
 
     /// Switches to a filled generation.
     fn replace(&self, filled: Frozen) -> Result<()> {
-        let _flushing = lock(&self.shared.flushing);
-        self.shared.lock().check()?;
+        let _flushing = lock(&self.upkeep.flushing);
+        self.upkeep.lock().check()?;
         let earlier = self.freeze().files.tree;
         let latest = filled.finish(Some(&earlier.generation))?;
         let runs = latest.files.tree.runs();
-        self.shared.tell(|state| {
+        self.upkeep.tell(|state| {
             earlier.progress.is_cancelled.store(true, Relaxed);
             state.become_restored(latest, runs);
         });
@@ -169,14 +169,14 @@ impl Store {
 
 impl Drop for Store {
     fn drop(&mut self) {
-        self.shared.tell(|state| {
+        self.upkeep.tell(|state| {
             let progress = &state.latest.files.tree.progress;
             progress.is_cancelled.store(true, Relaxed);
             state.is_closed = true;
         });
         self.threads.drain(..).for_each(|it| _ = it.join());
         // After a failure, the log repeats the commits.
-        _ = self.shared.flush();
+        _ = self.upkeep.flush();
     }
 }
 

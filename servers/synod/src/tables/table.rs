@@ -150,9 +150,8 @@ impl<K: Key, V: Serialize + DeserializeOwned> Table<K, V> {
         let hash = xxh3_64_with_seed(&key, digest(value).map_err(|why| refuse(&why))?);
         let stored = [&hash.to_le_bytes()[..], &encoded].concat();
         tx.write(&key, Some(stored.into()));
-        tx.writers.insert((name, table.rust));
         if tx.stores_types
-            && let Some(types) = table.as_writer(tx.types(&table))
+            && let Some(types) = table.as_writer(tx.types(&table), &tx.build)
         {
             tx.write(&table.row_key(), Some(types));
         }
@@ -276,8 +275,11 @@ fn read_value<V: DeserializeOwned>(
 /// Takes note of a row that cannot be read. If only this declaration has written the table, a later
 /// release may have changed its types, and other nodes may read the row.
 fn unreadable(table: &Declaration, view: &View, why: impl Display) -> Error {
-    match view.types(table).and_then(|it| it.other_writer(table)) {
-        Some(other) => mistaken(table, view, format_args!("it has rows of {other}: {why}")),
+    match view
+        .types(table)
+        .and_then(|it| it.other_writers(table).next())
+    {
+        Some((_, other)) => mistaken(table, view, format_args!("it has rows of {other}: {why}")),
         None => view.fail(format_args!(
             "cannot read a row of the table {:?}: {why}; {UPGRADE}",
             table.table

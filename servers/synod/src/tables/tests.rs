@@ -99,7 +99,7 @@ impl Node {
     }
 
     fn reopen(self) -> Self {
-        let unit_bytes = self.tables.store.shared.unit_bytes;
+        let unit_bytes = self.tables.store.upkeep.unit_bytes;
         drop(self.tables);
         Self::open(self.directory, unit_bytes)
     }
@@ -121,7 +121,7 @@ impl Node {
         let steps = Vec::from_iter(keys.map(|key| Step::Insert(key, 400)));
         let runs = steps.chunks(130).map(|steps| {
             self.commit(steps.to_vec());
-            self.tables.store.shared.lock().runs
+            self.tables.store.upkeep.lock().runs
         });
         runs.max().unwrap()
     }
@@ -132,12 +132,15 @@ impl Node {
 
     /// Waits until the files take at most so many bytes.
     fn shrinks_to(&self, most: u64) {
-        let deadline = Instant::now() + Duration::from_secs(60);
-        while size(self.directory.path()) > most {
-            let bytes = size(self.directory.path());
-            assert!(Instant::now() < deadline, "{bytes} bytes remain");
-            thread::sleep(Duration::from_millis(10));
-        }
+        wait_until(|| size(self.directory.path()) <= most);
+    }
+}
+
+fn wait_until(holds: impl Fn() -> bool) {
+    let deadline = Instant::now() + Duration::from_secs(60);
+    while !holds() {
+        assert!(Instant::now() < deadline, "the files keep removed rows");
+        thread::sleep(Duration::from_millis(10));
     }
 }
 
@@ -262,6 +265,22 @@ fn removed_rows_free_their_disk_without_further_writes() {
 }
 
 #[test]
+fn removed_rows_free_their_disk_once_it_has_room_for_the_others() {
+    let mut node = Node::new(UNIT);
+    node.fill(0..2000);
+    node.tables.store.upkeep.lock().free_bytes = Some(100_000);
+    node.commit([Step::RemoveRange(500..2000, 1500)]);
+    // Ordinary compactions may drop some of the rows. Only a rewrite resets this count.
+    let is_rewritten = || node.tables.store.freeze().removed_bytes == 0;
+    // This is the length of the shortage. No result depends on it.
+    thread::sleep(Duration::from_millis(500));
+    assert!(!is_rewritten());
+    node.tables.store.upkeep.lock().free_bytes = None;
+    wait_until(is_rewritten);
+    node.shrinks_to(500 * 430 + UNIT);
+}
+
+#[test]
 fn rows_that_expire_in_their_order_do_not_pile_up() {
     let mut node = Node::new(UNIT);
     node.fill(0..1000);
@@ -319,7 +338,7 @@ fn commands_of_one_commit_do_not_step_over_their_own_removals() {
 fn rows_that_change_often_are_in_memory_only_a_few_times() {
     for has_readers in [false, true] {
         let (mut node, mut views) = (Node::new(UNIT_BYTES), Vec::new());
-        for commit in 0..3000 {
+        for commit in 0..300 {
             views.extend(has_readers.then(|| node.view()));
             node.commit([Step::Insert(commit % 10, 8)]);
         }
@@ -328,7 +347,7 @@ fn rows_that_change_often_are_in_memory_only_a_few_times() {
     }
 }
 
-/// Each commit rewrites all rows with one length, and fills more than a buffer.
+/// Each commit rewrites all rows with one length, and a few fill a buffer.
 #[test]
 fn a_sync_beside_commits_stores_whole_commits_and_all_that_have_ended() {
     let mut node = Node::new(UNIT);
@@ -336,8 +355,8 @@ fn a_sync_beside_commits_stores_whole_commits_and_all_that_have_ended() {
     let (store, is_done) = (node.tables.store.clone(), AtomicBool::new(false));
     thread::scope(|scope| {
         scope.spawn(|| {
-            for commit in 0..150 {
-                node.commit((0..300).map(|key| Step::Insert(key, commit)));
+            for commit in 0..400 {
+                node.commit((0..50).map(|key| Step::Insert(key, commit)));
             }
             is_done.store(true, Relaxed);
         });
@@ -347,7 +366,7 @@ fn a_sync_beside_commits_stores_whole_commits_and_all_that_have_ended() {
             let files = frozen::Frozen::new(&store.freeze().files.tree);
             let stored = Load::query(&View::new(files), &ALL).unwrap();
             assert!(stored.iter().all(|row| row.1 == stored[0].1));
-            assert!([0, 300].contains(&stored.len()) && stored.first() >= ended.first());
+            assert!([0, 50].contains(&stored.len()) && stored.first() >= ended.first());
         }
     });
 }

@@ -208,6 +208,17 @@ impl Files {
         Ok(value.filter(|value| !is_removal(key, value)))
     }
 
+    /// Fails if files were deleted. Reads would go on through the descriptors that are open.
+    pub(super) fn check_presence(&self) -> Result<()> {
+        // The tree keeps the files of each later list while `self` exists.
+        let listed = self.tree.engine.table_count();
+        let present = fs::read_dir(self.tree.path.join("tables")).map(Iterator::count);
+        if present.map_err(lsm_tree::Error::Io)? < listed {
+            return Err(Fault::Damaged("one was deleted".into()));
+        }
+        Ok(())
+    }
+
     /// Returns the entries of a range. The result keeps only these files, and no later ones.
     pub(super) fn range(&self, keys: &Range<impl AsRef<[u8]>>) -> Entries<'static> {
         let keys = keys.start.as_ref()..keys.end.as_ref();

@@ -4,7 +4,7 @@
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use synod_node::wal::{Directory as _, OsDirectory};
 
@@ -25,10 +25,13 @@ const SLOWEST_PACE: u64 = 100;
 /// The pause of the compactor while it waits for readers.
 const PAUSE: Duration = Duration::from_millis(200);
 
+/// The pause between two looks at a disk that has no room for a rewrite.
+const ROOM_PAUSE: Duration = Duration::from_secs(2);
+
 pub(super) const PANICKED: Fault = Fault::Other("the engine of the tables has panicked");
 
 /// The state that commits, readers and the two threads of the tables share.
-pub(super) struct Shared {
+pub(super) struct Upkeep {
     /// The bytes of commits that begin a flush, and the least size of a compacted file.
     pub(super) unit_bytes: u64,
     state: Mutex<State>,
@@ -52,16 +55,20 @@ pub(super) struct State {
     slowest_pace: u64,
     /// The [progress](super::tree::Progress) that compactions must reach for the commits so far.
     owed_bytes: u64,
+    #[cfg(test)]
+    pub(super) free_bytes: Option<u64>,
 }
 
-/// A rewrite of all files that waits for earlier readers, whose rows it would have to keep.
+/// A rewrite of all files that waits for room, and for the readers whose rows it would have to keep.
 struct Plan {
     /// The number of the files that have the removals.
     number: u64,
     removed_bytes: u64,
+    /// The last time at which the disk had no room for it.
+    refused: Option<Instant>,
 }
 
-impl Shared {
+impl Upkeep {
     pub(super) fn new(latest: Frozen, unit_bytes: u64) -> Self {
         let state = State {
             runs: latest.files.tree.runs(),
@@ -72,6 +79,8 @@ impl Shared {
             failure: None,
             slowest_pace: 0,
             owed_bytes: 0,
+            #[cfg(test)]
+            free_bytes: None,
         };
         Self {
             unit_bytes,
@@ -177,7 +186,7 @@ impl Shared {
             if plan.is_none() {
                 plan = self.plan_rewrite(tree)?;
             }
-            let due = plan.take_if(|it| tree.earliest_reader() >= it.number);
+            let due = plan.take_if(|it| self.may_begin(it, tree));
             if self.compact(tree, due.as_ref())? {
                 let runs = tree.runs();
                 let state = &mut *self.lock();
@@ -221,14 +230,38 @@ impl Shared {
             (latest.totals.bytes, latest.removed_bytes)
         };
         let dead = removed_bytes.min(stored.saturating_sub(live));
-        if dead <= (stored / 3).max(self.unit_bytes / 4) || !has_room(tree, live) {
+        if dead <= (stored / 3).max(self.unit_bytes / 4) {
             return Ok(None);
         }
         self.flush()?;
         Ok(Some(Plan {
             number: *self.lock().latest.files.number,
             removed_bytes,
+            refused: None,
         }))
+    }
+
+    fn may_begin(&self, plan: &mut Plan, tree: &Tree) -> bool {
+        let waits_for_room = plan.refused.is_some_and(|it| it.elapsed() < ROOM_PAUSE);
+        if waits_for_room || tree.earliest_reader() < plan.number {
+            return false;
+        }
+        let has_room = self.has_room(tree);
+        if !has_room && plan.refused.replace(Instant::now()).is_none() {
+            tracing::warn!(target: "synod", "the tables keep their removed rows until the disk has room for a copy of the others");
+        }
+        has_room
+    }
+
+    /// Returns whether the disk has room for a copy of the rows. A rewrite that fills it would stop
+    /// the node, just when an operator removes rows to make room.
+    fn has_room(&self, tree: &Tree) -> bool {
+        let live = self.lock().latest.totals.bytes;
+        let space = OsDirectory::new(&tree.generation.path).and_then(|it| it.space());
+        let free = space.ok().flatten().and_then(|it| it.free_bytes);
+        #[cfg(test)]
+        let free = self.lock().free_bytes.or(free);
+        free.is_none_or(|free| free > live + live / 4)
     }
 
     /// Runs one compaction, and returns whether any file has changed.
@@ -249,7 +282,7 @@ impl Shared {
         self.lock().slowest_pace = live / (64 * self.unit_bytes);
         patiently(|| {
             // Commits may wait for a rewrite without a plan, so that one must succeed or fail.
-            let may_run = rewrite.is_none() || has_room(tree, live);
+            let may_run = rewrite.is_none() || self.has_room(tree);
             may_run.then(|| tree.rewrite(file_bytes)).transpose()?;
             Ok(may_run)
         })
@@ -282,12 +315,4 @@ impl State {
     fn pace(&self) -> u64 {
         (4 * self.runs.saturating_sub(USUAL_RUNS).pow(2)).min(self.slowest_pace)
     }
-}
-
-/// Returns whether the disk has room for a copy of so many bytes. A rewrite that fills it would stop the node,
-/// just when an operator removes rows to make room.
-fn has_room(tree: &Tree, bytes: u64) -> bool {
-    let space = OsDirectory::new(&tree.generation.path).and_then(|it| it.space());
-    let free = space.ok().flatten().and_then(|it| it.free_bytes);
-    free.is_none_or(|free| free > bytes + bytes / 4)
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt::{self, Display};
 use std::ops::{Deref, Range};
-use std::sync::{Mutex, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::{cmp, iter};
 
 use lsm_tree::Slice;
@@ -13,7 +13,7 @@ use super::fault::patiently;
 use super::frozen::Frozen;
 use super::gaps::Gaps;
 use super::merge::{End, Entries, Row, Writes, overlay};
-use super::schema::{Declaration, Types, Writers};
+use super::schema::{Declaration, Types};
 use crate::runtime::lock;
 use crate::watch;
 
@@ -45,7 +45,8 @@ pub struct Transaction {
     pub(super) view: View,
     /// Whether an insert stores the types of its table.
     pub(super) stores_types: bool,
-    pub(super) writers: Writers,
+    /// The identity of this program, for those types.
+    pub(super) build: Arc<str>,
     /// The keys that the present command has written, each with its earlier write.
     undo: BTreeMap<Slice, Option<Option<Slice>>>,
 }
@@ -134,11 +135,11 @@ impl View {
 }
 
 impl Transaction {
-    pub(super) fn new(stored: Frozen, writers: Writers) -> Self {
+    pub(super) fn new(stored: Frozen, build: Arc<str>) -> Self {
         Self {
             view: View::new(stored),
             stores_types: false,
-            writers,
+            build,
             undo: BTreeMap::new(),
         }
     }

@@ -96,6 +96,19 @@ fn tables_with_a_damaged_or_missing_file_give_all_rows_or_an_error() {
     }
 }
 
+#[test]
+#[cfg_attr(windows, ignore = "removes an open file")]
+fn a_digest_notices_a_deleted_file_that_is_still_open() {
+    let directory = tempfile::tempdir().unwrap();
+    unpacked(directory.path());
+    let tables = open(directory.path());
+    exported(tables.digest());
+    fs::remove_file(directory.path().join("fjall-0/version/tables/2")).unwrap();
+    assert_says(tables.digest(), "one was deleted");
+    // A backup can still save the rows.
+    exported(tables.snapshot());
+}
+
 /// A shortage of descriptors and then a crash can leave `current` with a list that is overwritten.
 #[test]
 fn the_list_before_a_failed_change_opens() {

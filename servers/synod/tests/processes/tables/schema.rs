@@ -1,5 +1,6 @@
 //! Mistakes in a schema: another type of key, two tables of one name, and a forgotten attribute.
 
+use std::fs;
 use std::marker::PhantomData;
 use std::panic::catch_unwind;
 use std::path::Path;
@@ -13,6 +14,7 @@ use synod::{AdminError, Context, Server};
 use synod_testkit::wait::eventually;
 use tempfile::TempDir;
 
+use super::files::contents;
 use crate::pods::Log;
 use crate::support::{PATIENCE, all_founded, assert_says, patient, soon};
 
@@ -198,7 +200,7 @@ where
     // The types must also come with a snapshot.
     server.node().snapshot().await.unwrap();
     server.shutdown().await.unwrap();
-    std::fs::remove_dir_all(nodes.root.path().join("1")).unwrap();
+    fs::remove_dir_all(nodes.root.path().join("1")).unwrap();
 
     let server = nodes.start::<Bank<B, u64, 2>>(1).await;
     nodes.log.says(&["uses version 2"]).await;
@@ -235,8 +237,35 @@ async fn upgrade_of_one_node<const VERSION: u32>() {
 
     let changed = nodes.start::<Bank<i64, u64, VERSION>>(3).await;
     assert_eq!(submit(&servers[0], Command::Credit(7)).await, Ok(2));
-    assert_says(soon(changed.stopped()).await, "start this node with theirs");
+    assert_says(
+        soon(changed.stopped()).await,
+        "the build that has written the table",
+    );
     let server = nodes.start::<First>(3).await;
+    assert_eq!(submit(&server, Command::Credit(7)).await, Ok(3));
+}
+
+/// The earlier build has acknowledged the second credit, so the later one must not fail it.
+#[tokio::test]
+async fn another_type_of_key_stops_a_node_that_repeats_a_command_after_a_kill() {
+    let nodes = Nodes::new(1);
+    let (tables, earlier) = (nodes.root.path().join("1"), nodes.root.path().join("copy"));
+    for balance in [1, 2] {
+        let server = nodes.start::<First>(1).await;
+        assert_eq!(submit(&server, Command::Credit(7)).await, Ok(balance));
+        server.shutdown().await.unwrap();
+        for (path, bytes) in contents(&tables).iter().filter(|_| balance == 1) {
+            let path = earlier.join(path.strip_prefix(&tables).unwrap());
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, bytes).unwrap();
+        }
+    }
+    fs::remove_dir_all(&tables).unwrap();
+    fs::rename(earlier, tables).unwrap();
+
+    let changed = nodes.start::<Bank<i64, u64, 1>>(1).await;
+    assert_says(soon(changed.stopped()).await, "the build that has written");
+    let server = nodes.start::<First>(1).await;
     assert_eq!(submit(&server, Command::Credit(7)).await, Ok(3));
 }
 
