@@ -162,7 +162,7 @@ impl Gate {
 
     /// Lets tables store their types once all members can. A member with release 0.1.5 would apply a
     /// command that the others fail for its types.
-    async fn store_types(&self) {
+    pub(crate) async fn store_types(&self) {
         let all_can =
             || without_service(&lock(&self.lifecycle).contacts, TYPES_OF_TABLES).is_none();
         // The announcement of a founder follows its link, and the first rows should have types.

@@ -93,6 +93,7 @@ impl Frozen {
         let mut own = Self::new(&Tree::open(generation, &path)?);
         (own.totals, own.removed_bytes) = own.read_head(FORMAT)?;
         own.types = Arc::new(own.read(&TYPES)?);
+        own.files.tree.secure_list()?;
         Ok(own)
     }
 

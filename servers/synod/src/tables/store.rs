@@ -104,16 +104,18 @@ impl Store {
         let mut state = self.upkeep.await_room(buffer::size(&commit.writes))?;
         let latest = &mut state.latest;
         let removed_before = latest.removed_bytes;
+        // After a crash, only the stored types tell that a command has failed for its own before.
+        let has_types = commit.writes.keys().any(|it| it.starts_with(TYPES.start));
         commit.apply(latest);
         found.iter().for_each(|gap| _ = latest.gaps.add(gap));
 
-        let is_full = latest.active.bytes >= self.upkeep.unit_bytes;
+        let is_due = has_types || latest.active.bytes >= self.upkeep.unit_bytes;
         let step = self.upkeep.unit_bytes / 16;
         let has_shrunk = latest.removed_bytes / step > removed_before / step;
         drop(state);
-        if is_full || has_shrunk {
+        if is_due || has_shrunk {
             self.upkeep.tell(|state| {
-                state.wants_flush |= is_full;
+                state.wants_flush |= is_due;
                 state.wants_compaction |= has_shrunk;
             });
         }

@@ -177,7 +177,7 @@ impl Tree {
     ///
     /// A shortage of descriptors can fail a change after `current` names the new list. The next
     /// attempt then overwrites that list, so a crash may leave only the earlier one.
-    fn secure_list(&self) -> Result<()> {
+    pub(super) fn secure_list(&self) -> Result<()> {
         let _securing = lock(&self.securing);
         let (spare, next) = (self.path.join(SPARE), self.path.join("spare.new"));
         _ = remove_file(&next);

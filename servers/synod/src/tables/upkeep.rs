@@ -201,6 +201,8 @@ impl Upkeep {
             // A flush may have stored runs that a compaction has merged since.
             let runs = tree.runs();
             self.tell(|state| (state.runs, state.slowest_pace) = (runs, 0));
+            // A rewrite that was due has lost its room meanwhile.
+            plan = plan.or(due);
             if (replaced.take_if(|it| tree.earliest_reader() >= *it)).is_some() {
                 tree.release()?;
             }

@@ -258,6 +258,10 @@ async fn raise_version(endpoint: &Endpoint) {
         if endpoint.leads() {
             task.attempted(endpoint.runtime.now(), &gate.raise().await);
         } else {
+            // This node may have passed the entry while it ran release 0.1.5.
+            if gate.lacks_types() && gate.engine.has_begun() {
+                gate.store_types().await;
+            }
             task.idle();
         }
         endpoint.runtime.sleep(PAUSE).await;
