@@ -76,6 +76,7 @@ async fn a_server_prints_every_message_of_its_page() {
         peers::missing_address,
         peers::checked_port,
         slow_query,
+        crate::tables::schema::one_name,
         // Last, because it sends a part at each heartbeat, and other scenes delay those.
         large::slow_transfer,
     ];

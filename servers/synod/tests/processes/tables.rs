@@ -2,7 +2,7 @@
 
 mod files;
 mod migration;
-mod schema;
+pub(crate) mod schema;
 
 use std::collections::BTreeMap;
 use std::ops::Bound;

@@ -183,6 +183,19 @@ where
     patient(server).submit(command).await.unwrap()
 }
 
+/// The scene for the page of messages.
+pub(crate) async fn one_name(log: Log) {
+    let directory = tempfile::tempdir().unwrap();
+    let node = log.of(MemoryCluster::new(1).node(1), "event");
+    let tables = Tables::<First>::open(&directory).unwrap();
+    let server = node.start_durable(tables).await.unwrap();
+    log.says(&["checks the types of its tables"]).await;
+    assert_eq!(submit(&server, Command::Credit(7)).await, Ok(1));
+    assert!(submit(&server, Command::Nickname).await.is_err());
+    log.says(&["has failed a command"]).await;
+    server.shutdown().await.unwrap();
+}
+
 /// Credits an account five times with keys `A`. A later release with keys `B` then gets the commands.
 async fn after_upgrade<A, B>(commands: &[Command]) -> Result<u64, String>
 where
