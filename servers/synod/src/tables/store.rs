@@ -25,7 +25,8 @@ pub(super) const UNIT_BYTES: u64 = 16 << 20;
 /// The open tables, which one thread writes and any thread reads. Their drop flushes them.
 pub(super) struct Store {
     pub(super) upkeep: Arc<Upkeep>,
-    threads: Vec<JoinHandle<()>>,
+    /// The wrapper keeps the public types that contain a store unwind-safe.
+    threads: AssertUnwindSafe<Vec<JoinHandle<()>>>,
 }
 
 /// The writes of a commit, and their effect on the totals.
@@ -50,7 +51,7 @@ impl Store {
 
         let mut own = Self {
             upkeep: Arc::new(Upkeep::new(latest, unit_bytes)),
-            threads: Vec::new(),
+            threads: AssertUnwindSafe(Vec::new()),
         };
         own.spawn("synod-flush", Upkeep::run_flushes)?;
         own.spawn("synod-compact", Upkeep::run_compactions)?;

@@ -297,8 +297,7 @@ fn taking_a_job_does_not_step_over_the_earlier_ones() {
     let first = |queue: u64, ends| Step::Read(queue << 32..(queue + 1) << 32, 1, ends);
     // Job 0 stays in front, and the last job at the back.
     let second = |queue: u64, ends| Step::Read(queue << 32..(queue + 1) << 32, 2, ends);
-    let cases: [(u64, u64, fn(u64, u64) -> Step); 2] = [(70, 0, first), (1, 1, second)];
-    for (queues, stuck, read) in cases {
+    for (queues, stuck, read) in [(70, 0, first as fn(u64, u64) -> Step), (1, 1, second)] {
         for (ends, is_query) in [(0, false), (u64::MAX, false), (0, true)] {
             let jobs = if queues == 1 { 2000 } else { 120 };
             let key = |queue, job| queue << 32 | if ends == 0 { job } else { jobs - job };
