@@ -5,7 +5,7 @@
     python3 .ci/released.py tests COMMIT        its integration tests pass, also those with servers
     python3 .ci/released.py changes COMMIT      those of them pass that today's tree has changed or lost
     python3 .ci/released.py examples COMMIT     its examples run, and its tests of earlier names pass
-    python3 .ci/released.py service COMMIT      builds its `synod-kv`, on its own libraries
+    python3 .ci/released.py service COMMIT      builds its `synod-kv` and a node with tables, on its own libraries
 
 The programs are the tests, examples, benches and example packages of the commit. Its tree is
 unpacked whole, and only the manifests change: each published package loses its library, and
@@ -144,7 +144,11 @@ def packages(tree: Path) -> list[Table]:
 
 def build_service(tree: Path) -> bool:
     # With an example, foreign crates have the features of the tests, and are built already. The releases have this one.
-    return cargo(tree, tree, "build", "--bin=synod-kv", "--example=own_store")
+    example = "own_store"
+    if (tree / "servers/synod/src/tables.rs").exists():
+        example = "tables_node"
+        shutil.copy2(ROOT / "examples/kv/tests/processes/upgrade/tables_node.rs", tree / "servers/synod/examples")
+    return cargo(tree, tree, "build", "--bin=synod-kv", f"--example={example}")
 
 
 def check_examples(tree: Path) -> bool:

@@ -49,6 +49,7 @@ stage_ignored() {
 provide_service() {
     python3 .ci/released.py service "$1"
     export SYNOD_KV_RELEASED=$CARGO_TARGET_DIR/released/$1/service/target/debug/synod-kv
+    export SYNOD_TABLES_RELEASED=${SYNOD_KV_RELEASED%/*}/examples/tables_node
 }
 
 # The integration tests of the newest release pass on today's libraries. Those that today's tree has unchanged have run already.

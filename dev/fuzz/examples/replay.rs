@@ -24,6 +24,7 @@ const TARGETS: &[(&str, Target)] = &[
     ("decode_service", synod_fuzz::service::wire),
     ("decode_typed", synod_fuzz::service::typed),
     ("open_wal", synod_fuzz::wal::open_damaged),
+    ("migrate_tables", synod::fuzzing::read_released_tables),
     ("read_backup", synod_fuzz::backup::read),
     ("step_raft", synod_fuzz::raft::step_anything),
     ("step_paxos", synod_fuzz::paxos::step_anything),

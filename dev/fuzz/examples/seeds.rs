@@ -43,6 +43,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     write("decode_service", synod_fuzz::service::wire_seeds())?;
     write("decode_typed", synod_fuzz::service::typed_seeds())?;
     write("open_wal", scripts(1, 12, 200))?;
+    write("migrate_tables", released_tables())?;
     write("read_backup", [backup()?])?;
     write("step_raft", scripts(2, 24, 400))?;
     write("step_paxos", scripts(7, 24, 400))?;
@@ -56,6 +57,14 @@ fn main() -> Result<(), Box<dyn Error>> {
     write("import_zookeeper", synod_fuzz::zookeeper_files::seeds())?;
     write("step_zookeeper", synod_fuzz::zookeeper::step_seeds())?;
     Ok(())
+}
+
+/// Returns a list of one file, a block of two entries, and an item of a journal.
+fn released_tables() -> [Vec<u8>; 3] {
+    let list = [&b"\x033.1\0\x07\0\x07\x01\x01"[..], &[0; 42]];
+    let block = [&b"\0\x02\x01k\x01v\x01\x01\x01\x01l\xff\x10"[..], &[0; 30]];
+    let item = [&[2][..], &[0; 10], b"\x01\0\x01\0\0\0\x01\0\0\0kv"];
+    [list.concat(), block.concat(), item.concat()]
 }
 
 fn write(target: &str, seeds: impl IntoIterator<Item = Vec<u8>>) -> Result<(), Box<dyn Error>> {

@@ -86,32 +86,25 @@ pub(crate) struct Step {
     pub(crate) draws: u64,
     /// Whether the default of `Replicated::apply` has made this context.
     pub(crate) is_implicit: bool,
-    /// Whether tables store their types, which release 0.1.5 does not.
     #[cfg_attr(not(feature = "tables"), expect(dead_code))]
-    pub(crate) stores_types: bool,
-    pub(crate) mistake: Option<Box<Mistake>>,
+    pub(crate) type_check: TypeCheck,
+    /// The entry that has listed the builds.
+    #[cfg_attr(not(feature = "tables"), expect(dead_code))]
+    pub(crate) builds_since: LogIndex,
+    /// The warning of a mistake in the schema of tables, at its first occurrence.
+    pub(crate) mistake: Option<String>,
 }
 
-/// A mistake in the schema of tables that has failed a command for the first time.
-#[derive(Clone, Debug)]
-pub(crate) struct Mistake {
-    pub(crate) text: String,
-    /// Whether this build has both of the declarations that conflict.
-    pub(crate) is_within_build: bool,
-}
-
-impl Mistake {
-    /// Returns an error if another build may have applied the command, so that this node must stop.
-    pub(crate) fn check(&self, is_disputed: impl FnOnce() -> bool) -> Result<(), String> {
-        if self.is_within_build || !is_disputed() {
-            return Ok(());
-        }
-        Err(format!(
-            "{}; another build may have applied this command, so start the node with the build that has \
-             written the table",
-            self.text
-        ))
-    }
+/// What the log says of the builds whose tables check their types.
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+pub(crate) enum TypeCheck {
+    /// No table stores its types, because a member may run release 0.1.5.
+    #[default]
+    Off,
+    /// The members ran other builds than this one: it is being rolled out, or repeats their commands.
+    Unlisted,
+    /// The members ran this build.
+    Listed,
 }
 
 #[derive(Clone, Debug)]

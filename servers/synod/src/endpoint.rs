@@ -4,7 +4,7 @@ mod answered;
 mod backup;
 mod batches;
 mod budget;
-pub(crate) mod build;
+mod build;
 mod builtin;
 mod connections;
 mod dispatch;

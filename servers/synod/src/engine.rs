@@ -2,6 +2,7 @@
 //! the timers, the feed and the built-in services. It starts no task, and its state depends on no clock.
 
 mod app;
+mod builds;
 mod comparison;
 mod control;
 mod database;
@@ -206,8 +207,7 @@ impl Engine {
         self.shared.version.store(records.version(), Relaxed);
         let has_format_2 = records.format_2_since().is_some();
         self.shared.has_format_2.store(has_format_2, Relaxed);
-        let stores_types = records.all.contains_key(records::STORES_TYPES);
-        self.shared.stores_types.store(stores_types, Relaxed);
+        self.shared.listing.update(&records, &self.options);
         self.shared.clock.store(self.sessions.clock(), Relaxed);
         self.shared.change(|state| state.records = records);
         self.update_isolation();
@@ -317,8 +317,8 @@ impl Engine {
                 self.shared.lock().records.tick(served);
                 Ok(())
             }
-            Control::StoreTypes => {
-                self.shared.begin_storing_types(index);
+            Control::Builds(all) => {
+                builds::list(&self.shared, &self.options, index, all);
                 Ok(())
             }
             Control::ReadAll => {
@@ -399,7 +399,9 @@ impl Engine {
         let what = || format!("entry {}, command {}", index.0, describe(command));
         let apply = || naming(what, || self.app.apply(command, &mut step));
         let response = self.written.add(self.shared.is_watched(), apply)?;
-        (step.mistake.iter()).try_for_each(|it| naming(what, || self.report(it, index)))?;
+        if let Some(text) = step.mistake.take() {
+            self.shared.tell(News::Mistake(text));
+        }
         self.shared.set_timers(&step);
         if self.options.feed_bytes > 0 {
             let item = records::feed_item(command, &response);
@@ -415,7 +417,8 @@ impl Engine {
             index,
             unix_ms: self.sessions.clock(),
             version: self.shared.version(),
-            stores_types: self.shared.stores_types.load(Relaxed),
+            type_check: self.shared.listing.type_check(),
+            builds_since: self.shared.listing.since(),
             ..Step::default()
         }
     }

@@ -26,6 +26,12 @@ pub fn decode_result<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, EncodingErr
     encoding::decode_result(bytes)
 }
 
+/// Reads a list, a block and a batch of the tables of release 0.1.5.
+#[cfg(feature = "tables")]
+pub fn read_released_tables(bytes: &[u8]) {
+    crate::tables::parse_any(bytes);
+}
+
 fn read<T: Encode + Decode>(stream: &[u8]) -> Vec<Bytes> {
     let mut framed = Framed::new(Box::new(Cursor::new(stream.to_vec())));
     std::iter::from_fn(|| framed.receive::<T>().now_or_never()?.ok())

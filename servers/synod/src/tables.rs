@@ -53,6 +53,7 @@ mod frozen;
 mod gaps;
 mod generation;
 mod key;
+mod list;
 mod merge;
 mod migration;
 mod schema;
@@ -71,6 +72,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::api::Context;
 pub use key::Key;
+#[cfg(feature = "fuzzing")]
+pub(crate) use migration::parse_any;
 pub use state::{Reader, Tables};
 pub use table::Table;
 pub use view::{Transaction, View};

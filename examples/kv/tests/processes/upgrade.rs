@@ -5,6 +5,8 @@ pub(crate) mod record;
 mod recording;
 pub(crate) mod replay;
 pub(crate) mod roll_back;
+pub(crate) mod tables;
+pub(crate) mod tables_node;
 
 use std::path::Path;
 

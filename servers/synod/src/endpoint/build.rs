@@ -16,7 +16,7 @@ const BUILD_ID: &[u8] = b"\x03\0\0\0GNU\0";
 static PROGRAM: LazyLock<u64> = LazyLock::new(|| hash_program().unwrap_or_else(|_| fresh_seed()));
 
 /// Returns the build of the service `S`. One program may contain several releases, as a test does.
-pub(crate) fn of<S: 'static>() -> u64 {
+pub(super) fn of<S: 'static>() -> u64 {
     let mut hasher = DefaultHasher::new();
     (*PROGRAM, TypeId::of::<S>()).hash(&mut hasher);
     hasher.finish()

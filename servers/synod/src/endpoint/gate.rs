@@ -58,8 +58,8 @@ pub(crate) struct Gate {
     pub(crate) has_time: AtomicBool,
     /// The end of the wait for that time, because peers of earlier releases never tell theirs.
     pub(crate) time_deadline: OnceLock<Instant>,
-    /// Whether this node has tables, and has not proposed that they store their types.
-    pub(crate) owes_types: AtomicBool,
+    /// The builds of the members that this node has last put into the log.
+    pub(crate) proposed_builds: futures::lock::Mutex<Vec<String>>,
     /// The queue for members of other builds. Each entry belongs to a request under way.
     pub(crate) questions: mpsc::UnboundedSender<Question>,
     pub(crate) doors: Doors,
@@ -122,6 +122,13 @@ impl Gate {
         if !self.await_time().await {
             return Some(ClientAnswer::NotLeader);
         }
+        // Otherwise a mistake in the first command after a rollout would stop all nodes.
+        if self.engine.listing.lacks_own()
+            && self.engine.has_begun()
+            && !Box::pin(self.list_builds()).await
+        {
+            return Some(ClientAnswer::NotLeader);
+        }
         let is_current = since <= self.engine.version() && self.upgrade().is_none();
         let is_uniform = lock(&self.lifecycle)
             .contacts
@@ -154,24 +161,39 @@ impl Gate {
         })
     }
 
-    /// Returns whether this node has tables that do not store their types yet. A witness knows only
-    /// of its own proposal.
-    pub(crate) fn lacks_types(&self) -> bool {
-        self.owes_types.load(Relaxed) && !self.engine.stores_types.load(Relaxed)
-    }
-
-    /// Lets tables store their types once all members can. A member with release 0.1.5 would apply a
-    /// command that the others fail for its types.
-    pub(crate) async fn store_types(&self) {
-        let all_can =
-            || without_service(&lock(&self.lifecycle).contacts, TYPES_OF_TABLES).is_none();
+    /// Puts the builds of the members into the log, if this node's tables need that. Returns `false` if
+    /// no leader has committed the entry.
+    pub(crate) async fn list_builds(&self) -> bool {
+        if !self.engine.listing.lacks_own() {
+            return true;
+        }
         // The announcement of a founder follows its link, and the first rows should have types.
         let deadline = self.runtime.now() + GOSSIP;
-        while !self.engine.has_begun() && !all_can() && self.runtime.now() < deadline {
+        while !self.engine.has_begun() && self.builds().is_none() && self.runtime.now() < deadline {
             self.runtime.sleep(GOSSIP / 50).await;
         }
-        let is_done = all_can() && self.propose_timeless(&Control::StoreTypes).await;
-        self.owes_types.fetch_and(!is_done, Relaxed);
+        let mut proposed = self.proposed_builds.lock().await;
+        if let Some(builds) = self.builds().filter(|it| *it != *proposed) {
+            if !self
+                .propose_timeless(&Control::Builds(builds.clone()))
+                .await
+            {
+                return false;
+            }
+            *proposed = builds;
+        }
+        true
+    }
+
+    /// Returns the builds of the members, once all check the types of their tables. A member with
+    /// release 0.1.5 would apply a command that the others fail.
+    fn builds(&self) -> Option<Vec<String>> {
+        let contacts = &lock(&self.lifecycle).contacts;
+        let others = contacts.other_builds().map(|(_, build)| build);
+        let all: Option<_> = others
+            .chain([self.rules.release.build().cloned()])
+            .collect();
+        all.filter(|_| without_service(contacts, TYPES_OF_TABLES).is_none())
     }
 
     /// Proposes a control without a time, because the first entry with one must set the version.
@@ -277,7 +299,7 @@ impl Gate {
     }
 
     /// Raises the version of the cluster as far as the members allow, after its origin and the
-    /// start of types in tables.
+    /// list of builds.
     pub(crate) async fn raise(&self) -> Result<(), String> {
         // Such a node knows neither, and would take its cluster for a new one.
         if self.engine.database.is_lost() {
@@ -288,8 +310,8 @@ impl Gate {
         {
             return Err("no leader has committed the origin".into());
         }
-        if self.lacks_types() {
-            self.store_types().await;
+        if !self.list_builds().await {
+            return Err("no leader has committed the list of builds".into());
         }
         if self.upgrade().is_none() {
             return Ok(());

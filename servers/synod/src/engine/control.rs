@@ -45,8 +45,8 @@ pub(crate) enum Control {
     ReadAll,
     /// Raises the served time of the leases to this number of ms.
     Tick(u64),
-    /// Lets tables store their types from here on, and so fail commands that use other types.
-    StoreTypes,
+    /// Names the builds of all members, for the checks of tables: see `builds.rs`.
+    Builds(Vec<String>),
 }
 
 /// The transfer of a state from a donor to a receiver.
@@ -92,7 +92,7 @@ synod_core::codec! {
         8 => Restored(restore),
         9 => ReadAll,
         10 => Tick(served),
-        11 => StoreTypes,
+        11 => Builds(builds),
     };
 }
 
@@ -116,6 +116,11 @@ mod tests {
             (Control::Repair(transfer), 4, &numbers),
             (Control::Checkpoint(Verification::default(), 0), 5, &[0; 25]),
             (Control::CompareWithout(NodeId(1)), 7, &numbers[..8]),
+            (
+                Control::Builds(vec!["b".into()]),
+                11,
+                b"\x01\0\0\0\x01\0\0\0b",
+            ),
             (Control::Tick(1), 10, &numbers[..8]),
             (
                 Control::Restored(Restore { key: 1, unix_ms: 2 }),

@@ -13,7 +13,6 @@ use synod_core::{LogIndex, NodeId};
 use synod_time::timeout;
 
 use super::{Comparisons, Engine, News, Options, Records, Shared, contained, hash};
-use crate::api::Mistake;
 use crate::durable;
 use crate::failure::{BUSY, OTHER_HISTORY};
 use crate::runtime::Runtime;
@@ -72,15 +71,6 @@ impl History {
 }
 
 impl Engine {
-    /// Warns of a mistake in a schema, or returns the error with which it stops the node. Another
-    /// build may have applied the command: on another member, or on this node before its restart.
-    pub(super) fn report(&self, mistake: &Mistake, index: LogIndex) -> durable::Result<()> {
-        let has_other_builds = || self.shared.has_other_builds.get().is_some_and(|ask| ask());
-        mistake.check(|| index <= self.history.end || has_other_builds())?;
-        self.shared.tell(News::Mistake(mistake.text.clone()));
-        Ok(())
-    }
-
     /// Begins the replay of a log that ends at `end`. A node that founds the cluster has none.
     pub(crate) fn replaying(mut self, end: Option<LogIndex>) -> Self {
         if self.app.is_typed() {

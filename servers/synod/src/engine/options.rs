@@ -20,6 +20,8 @@ pub(crate) struct Options {
     pub(crate) divergence: Divergence,
     /// Whether the engine has a thread of its own, on which it can wait for a donor.
     pub(crate) may_block: bool,
+    /// The build of this program, if its state is in tables.
+    pub(crate) build_of_tables: Option<String>,
     /// The names of the nodes, only for messages: they may differ between replicas.
     pub(crate) wording: Wording,
 }

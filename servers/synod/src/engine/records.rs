@@ -6,7 +6,7 @@
 //! |---|---|
 //! | `v` | the version of the cluster |
 //! | `e` | the entry from which on the cluster has format 2, which releases up to 0.1.4 refuse |
-//! | `y` | none: tables store their types |
+//! | `y` | the builds that the members of a cluster with tables run, see `builds.rs` |
 //! | `b` | the last entry that no later node may replay (an upgrade, or a skipped entry), and the version then |
 //! | `o` | the origin of this database, until other nodes are known to have its content |
 //! | `O` | the origin of the cluster |
@@ -29,9 +29,6 @@ use bytes::{Bytes, BytesMut};
 use synod_core::{Decode, Encode as _, LogIndex, NodeId};
 
 use super::origin::Origin;
-
-/// The key of the record that lets tables store their types.
-pub(super) const STORES_TYPES: &[u8] = b"y";
 
 /// The size of an item of the feed in addition to its bytes.
 const OVERHEAD: u64 = 128;

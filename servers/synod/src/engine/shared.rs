@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering::Relaxed};
 use std::sync::mpsc::{Receiver, SyncSender};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::task::{Poll, Waker};
 use std::time::{Duration, Instant};
 
@@ -12,10 +12,11 @@ use bytes::Bytes;
 use synod_core::{Chunks, LogIndex, NodeId};
 use synod_monitor::Throttle;
 
+use super::builds::Listing;
 use super::control::{Control, Transfer};
 use super::database::Database;
 use super::origin::Origin;
-use super::records::{Records, STORES_TYPES};
+use super::records::Records;
 use super::watches::Watches;
 use crate::api::Step;
 use crate::builtin::Services;
@@ -32,10 +33,7 @@ pub(crate) struct Shared {
     pub(super) version: AtomicU32,
     /// Whether the records have format 2. The transport asks before each message.
     pub(super) has_format_2: AtomicBool,
-    /// Whether tables store their types. Each command asks.
-    pub(crate) stores_types: AtomicBool,
-    /// Returns whether a member may run another build, once the node runs.
-    pub(crate) has_other_builds: OnceLock<Box<dyn Fn() -> bool + Send + Sync>>,
+    pub(crate) listing: Listing,
     /// The latest time of an applied entry, in ms since the Unix epoch.
     pub(super) clock: AtomicU64,
     /// The last entry that has run a command or an upgrade, or else the one that a database had stored.
@@ -55,7 +53,7 @@ pub(crate) struct Shared {
     pub(super) services: Mutex<Services>,
     /// The watches of lock clients, which the services wake.
     #[cfg(feature = "lock")]
-    pub(crate) lock_watches: OnceLock<synod_lock::backend::Wakeups>,
+    pub(crate) lock_watches: std::sync::OnceLock<synod_lock::backend::Wakeups>,
     state: Mutex<State>,
 }
 
@@ -191,7 +189,7 @@ pub(crate) enum News {
     Types(LogIndex),
     Skipped(LogIndex),
     Warning(String),
-    /// A command has failed by this mistake in the schema of tables.
+    /// The warning of a mistake in the schema of tables.
     Mistake(String),
     Compared(Verification),
     Isolation {
@@ -222,13 +220,6 @@ impl Shared {
         for (name, timer) in &step.timers {
             let records = &mut self.lock().records;
             records.set_timer(name.as_bytes(), timer.as_ref(), step.unix_ms);
-        }
-    }
-
-    pub(super) fn begin_storing_types(&self, index: LogIndex) {
-        if !self.stores_types.swap(true, Relaxed) {
-            (self.lock().records).set(STORES_TYPES.into(), Some(Bytes::new()));
-            self.tell(News::Types(index));
         }
     }
 

@@ -88,6 +88,7 @@ impl ServerBuilder {
         let mut rules = Rules::of::<D>();
         if D::IS_TABLES {
             rules.release.add_service(TYPES_OF_TABLES);
+            self.settings.engine.build_of_tables = rules.release.build().cloned();
         }
         host(self, Box::new(OnDisk(database)), rules).await
     }

@@ -89,8 +89,7 @@ impl Frozen {
 
     /// Opens a generation that counts.
     pub(super) fn open(generation: Generation) -> Result<Self> {
-        let path = generation.engine_path();
-        let mut own = Self::new(&Tree::open(generation, &path)?);
+        let mut own = Self::new(&Tree::open(generation)?);
         (own.totals, own.removed_bytes) = own.read_head(FORMAT)?;
         own.types = Arc::new(own.read(&TYPES)?);
         own.files.tree.secure_list()?;
@@ -102,12 +101,11 @@ impl Frozen {
         generation: Generation,
         rows: impl Iterator<Item = Result<Row, E>>,
     ) -> Result<Self, E> {
-        let path = generation.engine_path();
-        let (tree, mut totals) = (Tree::open(generation, &path)?, Totals::default());
+        let (tree, mut totals) = (Tree::open(generation)?, Totals::default());
         let rows = rows.inspect(|row| row.iter().for_each(|(key, value)| totals.add(key, value)));
         tree.ingest(rows.map(|row| row.map(|(key, value)| (key, Some(value)))))?;
         // This only moves the files to the last level. Beside later ones, they would be merged.
-        tree.compact(64 << 20)?;
+        patiently(|| tree.compact(64 << 20))?;
         let mut own = Self::new(&tree);
         own.totals = totals;
         own.types = Arc::new(own.read(&TYPES)?);
@@ -213,8 +211,7 @@ impl Pass {
         iter::from_fn(move || {
             let Some(row) = rest.as_mut()?.next() else {
                 rest = None;
-                let differ = || Err(Fault::Damaged("the rows do not have their digest".into()));
-                return (totals != expected).then(differ);
+                return totals.check(expected).err().map(Err);
             };
             Some(row.inspect(|(key, value)| totals.add(key, value)))
         })
@@ -227,6 +224,11 @@ fn rows(entries: Entries<'_>) -> impl Iterator<Item = Result<Row>> {
 }
 
 impl Totals {
+    pub(super) fn check(self, expected: Self) -> Result<()> {
+        let differ = || Fault::Damaged("the rows do not have their digest".into());
+        (self == expected).then_some(()).ok_or_else(differ)
+    }
+
     pub(super) fn add(&mut self, key: &[u8], value: &[u8]) {
         self.digest = self.digest.wrapping_add(hash(value));
         self.bytes += (key.len() + value.len()) as u64;

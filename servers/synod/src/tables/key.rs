@@ -12,7 +12,8 @@ use std::fmt::Write as _;
 use bytes::Bytes;
 use synod_core::{LogIndex, NodeId};
 
-use super::schema::UNKNOWN;
+/// The part of a key whose type is not known. It stands for any parts.
+pub(super) const UNKNOWN: &str = "_,";
 
 /// The type of strings and of bytes, which are stored alike.
 const BYTES: &str = "bytes,";
@@ -210,6 +211,42 @@ tuple!(A 0 B 1);
 tuple!(A 0 B 1 C 2);
 tuple!(A 0 B 1 C 2 D 3);
 
+/// Returns whether two results of [`Key::write_type`] may describe the same keys.
+pub(super) fn are_alike(one: &str, other: &str) -> bool {
+    let covers = |open: &str, to: &str| {
+        open.find(UNKNOWN)
+            .is_some_and(|at| to.starts_with(&open[..at]))
+    };
+    one == other || covers(one, other) || covers(other, one)
+}
+
+/// Returns whether the bytes of a key may be of a type.
+pub(super) fn fits(parts: &str, mut key: &[u8]) -> bool {
+    let number =
+        |part: &str, front, back| part.strip_prefix(front)?.strip_suffix(back)?.parse().ok();
+    for part in parts.split_inclusive(',') {
+        let bits: Option<usize> = number(part, "u", ",").or(number(part, "i", ","));
+        let is_read = match bits.map(|it| it / 8).or(number(part, "[u8; ", "],")) {
+            Some(bytes) => key.split_off(..bytes).is_some(),
+            None if part == BYTES => Vec::read(&mut key).is_some(),
+            None => return true,
+        };
+        if !is_read {
+            return false;
+        }
+    }
+    key.is_empty()
+}
+
+/// Returns the first key that follows all keys with this prefix.
+pub(super) fn after_all(mut prefix: Vec<u8>) -> Vec<u8> {
+    let last = prefix.iter().rposition(|byte| *byte < 0xff);
+    let last = last.expect("the length of the name is less");
+    prefix.truncate(last + 1);
+    prefix[last] += 1;
+    prefix
+}
+
 #[cfg(test)]
 mod tests {
     use std::fmt::Debug;
@@ -246,6 +283,9 @@ mod tests {
                 one.cmp(&other),
                 "{one:?} {other:?}"
             );
+            let mut parts = String::new();
+            K::write_type(&mut parts);
+            assert!(fits(&parts, &written) && !fits(&parts, &written[..written.len() - 1]));
             let mut input = &written[..];
             assert_eq!((K::read(&mut input), input.len()), (Some(one), 0));
             assert_eq!(K::read(&mut &written[..written.len() - 1]), None);
@@ -258,7 +298,7 @@ mod tests {
         let text = |rng: &mut Rng| Vec::<u8>::from_iter((0..rng.below(4)).map(|_| byte(rng)));
         let number = |rng: &mut Rng| i16::from_be_bytes([byte(rng), byte(rng)]);
         assert_order(|rng| (text(rng), text(rng)));
-        assert_order(|rng| (text(rng), byte(rng), number(rng)));
+        assert_order(|rng| (text(rng), byte(rng), number(rng), [byte(rng); 3]));
         assert_order(|rng| (text(rng), number(rng) as u16));
     }
 }

@@ -5,121 +5,88 @@
 //! that the rows have their totals. In a build with fjall's feature `lz4`, large values in a journal
 //! and the deep levels of the tree are compressed.
 
-use std::fs;
-use std::path::Path;
+mod journal;
+mod sorted;
+
+use std::cmp::Reverse;
+use std::iter::{self, Peekable};
 
 use lsm_tree::Slice;
-use xxhash_rust::xxh3::xxh3_64;
 
 use super::fault::{Fault, Result};
-use super::frozen::{Frozen, RECORDS};
-use super::generation::{Generation, numbered};
-use super::merge::{Entry, Writes};
-use super::tree::Tree;
+use super::frozen::{Frozen, HEAD, Totals};
+use super::generation::Generation;
+use super::list;
+use super::merge::Row;
+use sorted::Numbered;
 
 const FORMAT: u8 = 1;
 
-/// The last bytes of each batch.
-const TRAILER: &[u8] = b"FJL\x03";
-
-const ZEROS: [u8; 4096] = [0; 4096];
-
-/// A power cut can leave a hole in the unsynced end of the newest journal, which looks like rot.
-const TORN: &str =
-    "; after a power cut, first start and stop the node with 0.1.5, which repairs that";
+/// Entries in the order of their keys.
+type Source<'a> = Peekable<Box<dyn Iterator<Item = Result<Numbered>> + 'a>>;
 
 pub(super) fn is_needed(generation: &Generation) -> bool {
     generation.engine_path().is_file()
 }
 
 /// Copies the tables into the next generation, which then counts.
-pub(super) fn run(generation: Generation) -> Result<Frozen> {
+pub(super) fn run(old: &Generation) -> Result<Frozen> {
     tracing::info!(target: "synod", "copies the tables of synod 0.1.5 into a new format");
-    let path = generation.path.join("keyspaces/1");
-    let tree = Tree::open(generation, &path)?;
-    let mut old = Frozen::new(&tree);
-    let journals = read_journals(&tree.generation.path, *old.files.number)?;
-    old.active.push(journals);
-    old.totals = old.read_head(FORMAT)?;
+    let tree = &old.path.join("keyspaces/1");
+    let runs = list::runs(&list::read(tree, "current")?);
+    let runs = runs.ok_or_else(|| Fault::Damaged("their list has an unknown format".into()))?;
+    let entries = |file| sorted::entries(tree, file);
 
-    let records = old.read(&RECORDS)?;
-    let mut new = Frozen::fill(tree.generation.create_next()?, old.into_pass().rows())?;
-    new.active.push(records);
-    new.finish(Some(&tree.generation))
+    // A power cut can leave journals that end before the files do. Their batches would undo commits.
+    let mut first_batch = 0;
+    for entry in runs.iter().flatten().flat_map(entries) {
+        first_batch = first_batch.max(entry?.0.saturating_add(1));
+    }
+    let later = journal::read(&old.path, first_batch)?.into_iter();
+    let mut sources = vec![source(later.map(|entry| Ok((first_batch, entry))))];
+    sources.extend(runs.iter().map(|run| source(run.iter().flat_map(entries))));
+
+    let mut last = Slice::empty();
+    let mut all = iter::from_fn(|| next_row(&mut sources, &mut last).transpose()).peekable();
+    let rows = iter::from_fn(|| all.next_if(|it| !matches!(it, Ok((key, _)) if **key >= *HEAD)));
+    let mut new = Frozen::fill(old.create_next()?, rows)?;
+    let records = all.map(|it| it.map(|(key, value)| (key, Some(value))));
+    new.active.push(records.collect::<Result<_>>()?);
+    new.totals.check(new.read_head::<Totals>(FORMAT)?)?;
+    new.finish(Some(old))
 }
 
-/// Returns the writes of the batches from the number `first` on. The tree has the earlier ones.
-fn read_journals(database: &Path, first: u64) -> Result<Writes> {
-    let journals = numbered(database, |name| name.strip_suffix(".jnl"))?;
-    let is_whole = |pair: &[(u64, _)]| pair[0].0 + 1 == pair[1].0;
-    let (Some(&(newest, _)), true) = (journals.last(), journals.windows(2).all(is_whole)) else {
-        return Err(Fault::Damaged("a journal is missing".into()));
-    };
+fn source<'a>(entries: impl Iterator<Item = Result<Numbered>> + 'a) -> Source<'a> {
+    Iterator::peekable(Box::new(entries))
+}
 
-    let (mut writes, mut last) = (Writes::new(), None);
-    for (journal, path) in journals {
-        let bytes = fs::read(path)?;
-        let mut rest = &bytes[..];
-        // No checksum covers the number of a batch.
-        while let Some((number, entries, after)) = read_batch(rest).filter(|it| Some(it.0) > last) {
-            if number >= first {
-                writes.extend(entries);
+/// Returns the first key after `last` whose latest entry has a value.
+fn next_row(sources: &mut [Source<'_>], last: &mut Slice) -> Result<Option<Row>> {
+    loop {
+        let heads = sources.iter_mut().enumerate().filter_map(|(at, source)| {
+            // An error becomes `None`, and so comes first.
+            let head = source.peek()?.as_ref().ok();
+            Some((head.map(|(number, (key, _))| (key, Reverse(number))), at))
+        });
+        let first = heads.min().map(|(_, at)| at);
+        let Some((_, (key, value))) = first.and_then(|at| sources[at].next()).transpose()? else {
+            return Ok(None);
+        };
+        if key > *last {
+            last.clone_from(&key);
+            if let Some(value) = value {
+                return Ok(Some((key, value)));
             }
-            (last, rest) = (Some(number), after);
-        }
-
-        // A journal ends with zeros. A crash may also have left the beginning of a batch in the
-        // newest one, whose commands the log still has.
-        let written = rest
-            .chunks(ZEROS.len())
-            .rposition(|it| *it != ZEROS[..it.len()]);
-        let is_sound = if journal == newest {
-            let end = written.map_or(0, |last| rest.len().min((last + 1) * ZEROS.len()));
-            !rest[..end].windows(TRAILER.len()).any(|it| it == TRAILER)
-        } else {
-            written.is_none()
-        };
-        if !is_sound {
-            let offset = bytes.len() - rest.len();
-            let advice = if journal == newest { TORN } else { "" };
-            return Err(Fault::Damaged(format!(
-                "the journal `{journal}.jnl` of synod 0.1.5 is unsound from byte {offset} on{advice}"
-            )));
         }
     }
-    Ok(writes)
 }
 
-/// Returns the number and the entries of the first batch, and the bytes after it, if it is sound.
-///
-/// | part | tag | bytes | fields, by their offset |
-/// |---|---|---|---|
-/// | start | 1 | 13 | 5: number |
-/// | each item | 2 | 21, its key and its value | 1: is a removal; 2: is compressed; 11: length of the key; 13: length of the value; 17: its stored length |
-/// | end | 3 | 13 | 1: checksum of the items; 9: [`TRAILER`] |
-fn read_batch(bytes: &[u8]) -> Option<(u64, Vec<Entry>, &[u8])> {
-    let (number, items) = bytes.strip_prefix(&[1])?.get(4..)?.split_first_chunk()?;
-    let (mut rest, mut parts) = (items, Vec::new());
-    while let Some((head @ [2, ..], body)) = rest.split_first_chunk::<21>() {
-        rest = body;
-        let key = rest.split_off(..u16::from_le_bytes(*head[11..].first_chunk()?).into())?;
-        let value = rest.split_off(..u32::from_le_bytes(*head[17..].first_chunk()?) as usize)?;
-        parts.push((head, key, value));
-    }
-    let checksum = xxh3_64(&items[..items.len() - rest.len()]).to_le_bytes();
-    let end = rest.strip_prefix(&[3])?.strip_prefix(&checksum)?;
-
-    let entry = |(head, key, stored): (&[u8; 21], &[u8], &[u8])| {
-        let length = u32::from_le_bytes(*head[13..].first_chunk()?) as usize;
-        let value: Option<Slice> = match head[1..3] {
-            [0, 0] => Some(stored.into()),
-            [0, 1] => Some(lz4_flex::decompress(stored, length).ok()?.into()),
-            [1, _] => None,
-            _ => return None,
-        };
-        Some((key.into(), value))
-    };
-    let entries = parts.into_iter().map(entry).collect::<Option<_>>()?;
-    let after = end.strip_prefix(TRAILER)?;
-    Some((u64::from_le_bytes(*number), entries, after))
+/// Passes bytes to each parser, also within a batch that has their checksum.
+#[cfg(feature = "fuzzing")]
+pub(crate) fn parse_any(bytes: &[u8]) {
+    let checksum = xxhash_rust::xxh3::xxh3_64(bytes).to_le_bytes();
+    journal::read_batch(&[&[1; 13], bytes, &[3], &checksum, journal::TRAILER].concat());
+    journal::read_batch(bytes);
+    sorted::parse_block(bytes, usize::MAX);
+    list::runs(bytes);
 }

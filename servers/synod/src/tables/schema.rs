@@ -1,114 +1,211 @@
-//! The types with which each table was written, by which a node notices a mistake in a schema.
+//! The types with which each table was written, and what follows from an access with other types.
 //!
 //! A table has a row with lines of text:
 //!
 //! | line | content |
 //! |---|---|
 //! | the first | the [parts of its key](super::Key::write_type) |
-//! | `+`, a build, a blank and Rust types | a declaration that has inserted a row, and the last build that has done so |
-//! | `-` and the same | a declaration that has failed a command by a mistake |
+//! | `+` and Rust types | a declaration that has inserted a row |
+//! | `-`, a number and Rust types | a declaration that has failed a command under that list of builds |
 //!
 //! The hash of that row is 0, because the names of Rust types depend on the build. So the row
 //! travels in snapshots without changing a digest, also through release 0.1.5.
 
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::panic::Location;
+
 use lsm_tree::Slice;
 
 use super::frozen::{HASH_BYTES, TYPES};
-
-/// The part of a key whose type is not known. It stands for any parts.
-pub(super) const UNKNOWN: &str = "_,";
+use super::key::{self, UNKNOWN, after_all};
+use super::view::Declaration;
+use super::{Error, Transaction, View};
+use crate::api::{Step, TypeCheck};
+use crate::replicated::UPGRADE;
 
 const WRITER: char = '+';
 const MISTAKEN: char = '-';
 
-/// The name and the types of a [`Table`](super::Table), before any `of`.
-#[derive(Clone, Debug)]
-pub(super) struct Declaration {
-    pub(super) table: &'static str,
-    /// The parts of the key.
-    pub(super) key: String,
-    /// The Rust types of the key and the value.
-    pub(super) rust: &'static str,
+const ADVICE: &str = "give each table a name of its own, and a new name if its types change";
+
+/// The first declaration of each table through which this process has inserted a row, since the
+/// cluster has its present version.
+#[derive(Default)]
+pub(super) struct Writers {
+    version: u32,
+    /// The place is `None` once the node has warned of a second one.
+    first: BTreeMap<&'static str, (&'static str, Option<&'static Location<'static>>)>,
 }
 
-/// The stored types of a table.
-#[derive(Clone, Copy)]
-pub(super) struct Types<'a>(&'a str);
-
-impl Declaration {
-    /// Returns the key of the row with the types of this table.
-    pub(super) fn row_key(&self) -> Vec<u8> {
-        [TYPES.start, self.table.as_bytes()].concat()
-    }
-
-    /// Returns the value of that row after an insert by this build, if it changes.
-    pub(super) fn as_writer(&self, stored: Option<Types<'_>>, build: &str) -> Option<Slice> {
-        // The table was empty if it has other keys.
-        let stored = stored.filter(|it| it.allows(&self.key));
-        let known = stored
-            .map(Types::key)
-            .filter(|_| self.key.contains(UNKNOWN));
-        let key = known.unwrap_or(&self.key);
-        let is_noted = |it: Types<'_>| {
-            it.key() == key && it.declarations(WRITER).any(|it| it == (build, self.rust))
+impl Writers {
+    /// Ends a command, and returns its mistake, which fails it. That is right only if it fails on all
+    /// nodes. Otherwise this returns an error, which stops the node.
+    ///
+    /// | case | the other nodes | so |
+    /// |---|---|---|
+    /// | the declaration has failed a command under this list of builds | have it, too | the command fails |
+    /// | the log lists this build | have its types, unless a release changes the effect | the command fails |
+    /// | this process has inserted through another declaration | have both, too | the command fails |
+    /// | otherwise | may have applied the command with the earlier types | the node stops |
+    pub(super) fn judge(
+        &mut self,
+        tx: &mut Transaction,
+        step: &mut Step,
+    ) -> Result<Option<Error>, String> {
+        if std::mem::replace(&mut self.version, step.version) != step.version {
+            self.first.clear();
+        }
+        for table in tx.writers.drain(..) {
+            self.add(&table, step);
+        }
+        let Some((table, why)) = tx.view.mistake.take() else {
+            return Ok(None);
         };
-        (!stored.is_some_and(is_noted)).then(|| self.with_line(key, WRITER, build, stored))
-    }
-
-    /// Returns the value of that row after a mistake, unless it has this one already.
-    pub(super) fn as_mistaken(&self, stored: Option<Types<'_>>, build: &str) -> Option<Slice> {
-        let key = stored.map_or(UNKNOWN, Types::key);
-        let is_noted = |it: Types<'_>| it.declarations(MISTAKEN).any(|(_, it)| it == self.rust);
-        (!stored.is_some_and(is_noted)).then(|| self.with_line(key, MISTAKEN, build, stored))
-    }
-
-    fn with_line(&self, key: &str, role: char, build: &str, stored: Option<Types<'_>>) -> Slice {
-        let own = format!("{role}{build} {}", self.rust);
-        let is_other = |line: &&str| read_line(line, role).is_none_or(|(_, it)| it != self.rust);
-        let others = stored.iter().flat_map(|it| it.0.lines().skip(1));
-        let lines = [key].into_iter().chain(others.filter(is_other));
-        let text = Vec::from_iter(lines.chain([&own[..]])).join("\n");
-        [&[0; HASH_BYTES], text.as_bytes()].concat().into()
-    }
-}
-
-impl<'a> Types<'a> {
-    pub(super) fn read(value: &'a [u8]) -> Option<Self> {
-        str::from_utf8(value.get(HASH_BYTES..)?).ok().map(Self)
-    }
-
-    pub(super) fn key(self) -> &'a str {
-        self.0.lines().next().unwrap_or_default()
-    }
-
-    /// Returns whether keys with these parts may be those of the table.
-    pub(super) fn allows(self, key: &str) -> bool {
-        let (mut own, mut other) = (self.key().split_inclusive(','), key.split_inclusive(','));
-        loop {
-            match (own.next(), other.next()) {
-                (None, None) | (Some(UNKNOWN), _) | (_, Some(UNKNOWN)) => return true,
-                (own, other) if own != other => return false,
-                _ => {}
+        tx.roll_back();
+        let (key, lines) = stored(tx, &table);
+        let mistake = &format!("{} {}", step.builds_since.0, table.rust);
+        if !declarations(lines, MISTAKEN).any(|it| it == mistake) {
+            let has_both = (self.first.get(table.name)).is_some_and(|(it, _)| *it != table.rust);
+            if step.type_check != TypeCheck::Listed && !has_both {
+                return Err(format!(
+                    "{why}; another build may have applied this command, so stop all nodes that run \
+                     this build, and then start them with the earlier build"
+                ));
             }
+            let row = with_line(key, lines, MISTAKEN, mistake);
+            tx.write(&row_key(&table), Some(row));
+            tx.keep();
+            step.mistake = Some(format!(
+                "has failed the command of entry {}: {why}",
+                step.index.0
+            ));
+        }
+        Ok(Some(why))
+    }
+
+    /// Warns of a second declaration. With equal keys, no row shows that it means another table.
+    fn add(&mut self, table: &Declaration, step: &mut Step) {
+        let Declaration { name, place, .. } = *table;
+        let (_, first) = self.first.entry(name).or_insert((table.rust, Some(place)));
+        if let Some(first) = first.take_if(|it| *it != place) {
+            step.mistake = Some(format!(
+                "inserts into the table {name:?} through two declarations, at {first} and {place}; \
+                 declare it once, or {ADVICE}"
+            ));
         }
     }
+}
 
-    /// Returns the builds and the Rust types of the other declarations that have inserted a row.
-    pub(super) fn other_writers(
-        self,
-        own: &Declaration,
-    ) -> impl Iterator<Item = (&'a str, &'a str)> {
-        self.declarations(WRITER).filter(|(_, it)| *it != own.rust)
+/// Fails if the table has rows whose keys are of another type. An empty table may change its type.
+pub(super) fn check(view: &View, table: &Declaration) -> Result<(), Error> {
+    let (stored, _) = stored(view, table);
+    if key::are_alike(stored, &table.key) || outer_keys(view, table)?.is_empty() {
+        return Ok(());
     }
+    let [stored, own] = [stored, &table.key].map(|it| it.trim_end_matches(','));
+    let why = format_args!("its keys are ({stored}), and this declaration has ({own})");
+    Err(mistaken(view, table, why))
+}
 
-    fn declarations(self, role: char) -> impl Iterator<Item = (&'a str, &'a str)> {
-        (self.0.lines().skip(1)).filter_map(move |line| read_line(line, role))
+/// Checks an insert, and stores its types.
+pub(super) fn before_insert(tx: &mut Transaction, table: Declaration) -> Result<(), Error> {
+    if !tx.stores_types {
+        return check(tx, &table);
+    }
+    let (before, lines) = stored(tx, &table);
+    let is_noted = declarations(lines, WRITER).any(|it| it == table.rust);
+    let is_open = || table.key.contains(UNKNOWN) && key::are_alike(before, &table.key);
+    let key = match before == table.key || is_noted && is_open() {
+        true => before,
+        false => next_key_type(tx, &table, before)?,
+    };
+    if key != before || !is_noted {
+        let row = with_line(key, lines, WRITER, table.rust);
+        tx.write(&row_key(&table), Some(row));
+    }
+    if tx.writers.iter().all(|it| it.place != table.place) {
+        tx.writers.push(table);
+    }
+    Ok(())
+}
+
+/// Returns the type of a table's keys after an insert by a declaration that does not have the type
+/// `before`. The rows of release 0.1.5 have no stored type, so their first and last key stand for it.
+fn next_key_type<'a>(
+    view: &View,
+    table: &'a Declaration,
+    before: &'a str,
+) -> Result<&'a str, Error> {
+    check(view, table)?;
+    let keys = outer_keys(view, table)?;
+    if !keys.is_empty() && table.key.contains(UNKNOWN) && before != UNKNOWN {
+        return Ok(before);
+    }
+    match keys.iter().filter(|it| key::fits(&table.key, it)).count() {
+        fitting if fitting == keys.len() => Ok(&table.key),
+        0 => Err(mistaken(view, table, "its keys have another type")),
+        // Two tables have shared this name, and either type would lock the other's rows away.
+        _ => Ok(before),
     }
 }
 
-/// Returns the build and the Rust types of a line with this role.
-fn read_line(line: &str, role: char) -> Option<(&str, &str)> {
-    line.strip_prefix(role)?.split_once(' ')
+/// Takes note of a value that cannot be decoded. If only this declaration has written the table, a
+/// later release may have changed its types, and other nodes may read the row.
+pub(super) fn unreadable(view: &View, table: &Declaration, why: impl Display) -> Error {
+    let (_, lines) = stored(view, table);
+    match declarations(lines, WRITER).find(|it| *it != table.rust) {
+        Some(other) => mistaken(view, table, format_args!("it has rows of {other}: {why}")),
+        // No build has inserted a row since release 0.1.5.
+        None if declarations(lines, WRITER).next().is_none() => mistaken(view, table, why),
+        None => view.fail(format_args!(
+            "cannot read a row of the table {:?}: {why}; {UPGRADE}",
+            table.name
+        )),
+    }
+}
+
+/// Takes note of an access with other types than the table has.
+pub(super) fn mistaken(view: &View, table: &Declaration, why: impl Display) -> Error {
+    let Declaration { name, rust, .. } = table;
+    let error = Error(format!(
+        "cannot use the table {name:?} as {rust}: {why}; {ADVICE}"
+    ));
+    view.mistake.get_or_init(|| (table.clone(), error.clone()));
+    error
+}
+
+/// Returns the first and the last key of a table, as far as it has rows.
+fn outer_keys(view: &View, table: &Declaration) -> Result<Vec<Vec<u8>>, Error> {
+    let prefix = [&[table.name.len() as u8], table.name.as_bytes()].concat();
+    let mut rows = view.range(prefix.clone()..after_all(prefix.clone()));
+    let outer = rows.next().into_iter().chain(rows.next_back());
+    outer.map(|row| Ok(row?.0[prefix.len()..].into())).collect()
+}
+
+fn row_key(table: &Declaration) -> Vec<u8> {
+    [TYPES.start, table.name.as_bytes()].concat()
+}
+
+/// Returns the stored type of a table's keys, and the lines after it.
+fn stored<'a>(view: &'a View, table: &Declaration) -> (&'a str, &'a str) {
+    let key = &row_key(table)[..];
+    let row = view.writes.get(key).or_else(|| view.stored.types.get(key));
+    let text = row.and_then(|it| str::from_utf8(it.as_ref()?.get(HASH_BYTES..)?).ok());
+    (text.and_then(|it| it.split_once('\n'))).unwrap_or((UNKNOWN, ""))
+}
+
+fn declarations(lines: &str, role: char) -> impl Iterator<Item = &str> {
+    lines.lines().filter_map(move |it| it.strip_prefix(role))
+}
+
+/// Returns the row of a table's types, in which a declaration has this role.
+fn with_line(key: &str, lines: &str, role: char, rust: &str) -> Slice {
+    let mut text = format!("{key}\n{lines}");
+    if !declarations(lines, role).any(|it| it == rust) {
+        text += &format!("{role}{rust}\n");
+    }
+    [&[0; HASH_BYTES], text.as_bytes()].concat().into()
 }
 
 #[cfg(test)]
@@ -117,18 +214,21 @@ mod tests {
 
     #[test]
     fn the_types_of_a_table_have_these_bytes() {
-        let declare = |key: &str, rust| Declaration {
-            table: "t",
-            key: key.into(),
-            rust,
+        let table = Declaration {
+            name: "t",
+            key: "i64,".into(),
+            rust: "(i64, A)",
+            place: Location::caller(),
         };
-        let (first, second) = (declare("u64,", "(u64, A)"), declare("i64,", "(i64, A)"));
-        let row = first.as_writer(None, "a1").unwrap();
-        assert_eq!(first.as_writer(Types::read(&row), "a1"), None);
-        let row = second.as_mistaken(Types::read(&row), "a1").unwrap();
-        assert_eq!(second.as_mistaken(Types::read(&row), "b2"), None);
-        let row = first.as_writer(Types::read(&row), "b2").unwrap();
-        assert_eq!(first.row_key(), b"at");
-        assert_eq!(row, b"\0\0\0\0\0\0\0\0u64,\n-a1 (i64, A)\n+b2 (u64, A)");
+        assert_eq!(row_key(&table), b"at");
+        let bytes = b"\0\0\0\0\0\0\0\0u64,\n+(u64, A)\n-7 (i64, A)\n";
+        assert_eq!(
+            with_line("u64,", "+(u64, A)\n", MISTAKEN, "7 (i64, A)"),
+            bytes
+        );
+        assert_eq!(
+            with_line("u64,", "+(u64, A)\n-7 (i64, A)\n", WRITER, "(u64, A)"),
+            bytes
+        );
     }
 }

@@ -12,19 +12,20 @@ use bytes::Bytes;
 
 use super::fault::Fault;
 use super::merge::Row;
-use super::schema::{Declaration, Types};
+use super::schema::Writers;
 use super::store::{Store, UNIT_BYTES};
 use super::table::MAX_KEY_BYTES;
 use super::{Error, OnTables, Transaction, View, snapshot};
-use crate::api::{Api, Context, Mistake};
+use crate::api::{Api, Context, TypeCheck};
 use crate::durable::{self, Durable, Export, Result, Syncer};
-use crate::endpoint::build;
 use crate::error::StartError;
 use crate::runtime::fresh_seed;
 use crate::server::Server;
 
 /// The most queries that run at once.
 const VIEWS: usize = 4;
+
+const NOT_BEGUN: &str = "no transaction has begun";
 
 /// The tables of the service `S` in a directory, for
 /// [`start_durable`](crate::ServerBuilder::start_durable). If the node has peers,
@@ -35,7 +36,7 @@ pub struct Tables<S> {
     /// Not 0 once a pass over all rows has found damage. All digests then differ from those of other nodes,
     /// until a restore replaces the rows.
     damage: Arc<AtomicU64>,
-    build: Arc<str>,
+    writers: Writers,
     service: PhantomData<fn() -> S>,
 }
 
@@ -66,7 +67,7 @@ impl<S: OnTables> Tables<S> {
             transaction: None,
             store: Arc::new(Store::open(path, unit_bytes).map_err(failed)?),
             damage: Arc::default(),
-            build: format!("{:x}", build::of::<Self>()).into(),
+            writers: Writers::default(),
             service: PhantomData,
         })
     }
@@ -86,13 +87,6 @@ impl<S: OnTables> Tables<S> {
                 damage.store(fresh_seed() | 1, Relaxed);
             }
         }
-    }
-
-    fn transaction(&mut self) -> Result<&mut Transaction> {
-        Ok(self
-            .transaction
-            .as_mut()
-            .ok_or("no transaction has begun")?)
     }
 }
 
@@ -148,21 +142,18 @@ impl<S: OnTables> Durable for Tables<S> {
     }
 
     fn begin(&mut self) -> Result<()> {
-        self.transaction = Some(Transaction::new(self.store.freeze(), self.build.clone()));
+        self.transaction = Some(Transaction::new(self.store.freeze()));
         Ok(())
     }
 
     fn apply(&mut self, command: S::Command, cx: &mut Context<Self>) -> Result<Self::Response> {
-        let (tx, timers) = (self.transaction()?, cx.step.timers.len());
-        tx.stores_types = cx.step.stores_types;
+        let tx = self.transaction.as_mut().ok_or(NOT_BEGUN)?;
+        let timers = cx.step.timers.len();
+        tx.stores_types = cx.step.type_check != TypeCheck::Off;
         let response = S::apply(tx, command, cx);
         tx.check()?;
-        if let Some((table, why)) = tx.view.mistake.take() {
-            tx.roll_back();
-            cx.step.timers.truncate(timers);
-            on_mistake(tx, &table, &why, cx)?;
-            return Ok(Err(why.into()));
-        }
+        let mistake = self.writers.judge(tx, &mut cx.step)?;
+        let response = mistake.map_or(response, |why| Err(why.into()));
         let response = response.and_then(|it| Ok(check_timers(cx).map(|()| it)?));
         if response.is_ok() {
             tx.keep();
@@ -174,16 +165,18 @@ impl<S: OnTables> Durable for Tables<S> {
     }
 
     fn upgrade(&mut self, cx: &mut Context<Self>) -> Result<()> {
-        let tx = self.transaction()?;
-        tx.stores_types = cx.step.stores_types;
+        let tx = self.transaction.as_mut().ok_or(NOT_BEGUN)?;
+        tx.stores_types = cx.step.type_check != TypeCheck::Off;
         S::upgrade(tx, cx)?;
         tx.check_all()?;
+        // An upgrade may write through the declarations of two versions.
+        tx.writers.clear();
         tx.keep();
         Ok(check_timers(cx)?)
     }
 
     fn commit(&mut self, records: &[(Vec<u8>, Option<Bytes>)]) -> Result<()> {
-        let tx = self.transaction.take().ok_or("no transaction has begun")?;
+        let tx = self.transaction.take().ok_or(NOT_BEGUN)?;
         let (base, writes, found) = tx.view.into_parts();
         Ok(self.store.commit(base, writes, &found, records)?)
     }
@@ -222,7 +215,7 @@ impl<S: OnTables> Durable for Tables<S> {
         // An earlier restore in this transaction has the same directory.
         self.begin()?;
         let rows = snapshot::read(input, &self.store)?;
-        self.transaction = Some(Transaction::new(rows, self.build.clone()));
+        self.transaction = Some(Transaction::new(rows));
         // A pass over the old rows may still be under way.
         self.damage = Arc::default();
         Ok(())
@@ -256,39 +249,6 @@ fn answer<S: OnTables>(store: &Store, query: &S::Query) -> Result<S::Answer> {
     let (base, _, found) = view.into_parts();
     store.keep_gaps(&base, &found);
     Ok(answer?)
-}
-
-/// Decides whether a mistake in the schema may fail its command, which is right only if it does so
-/// on all nodes. Otherwise this returns an error, which stops the node.
-///
-/// | case | the other nodes | so |
-/// |---|---|---|
-/// | the declaration has failed a command before | have it, too | the command fails |
-/// | this build has inserted through another declaration | have two tables of one name, too | the command fails |
-/// | otherwise, the cluster has an earlier version | may apply the command with the earlier types | the node stops |
-/// | otherwise | have the same types if they have the same build | the engine decides |
-fn on_mistake<S: OnTables>(
-    tx: &mut Transaction,
-    table: &Declaration,
-    why: &Error,
-    cx: &mut Context<Tables<S>>,
-) -> Result<()> {
-    let Some(types) = table.as_mistaken(tx.types(table), &tx.build) else {
-        return Ok(());
-    };
-    let is_own = |it: Types<'_>| {
-        it.other_writers(table)
-            .any(|(build, _)| *build == *tx.build)
-    };
-    let mistake = Mistake {
-        text: why.to_string(),
-        is_within_build: tx.types(table).is_some_and(is_own),
-    };
-    mistake.check(|| cx.version() < S::VERSION)?;
-    tx.write(&table.row_key(), Some(types));
-    tx.keep();
-    cx.step.mistake = Some(Box::new(mistake));
-    Ok(())
 }
 
 /// Refuses a timer whose name the engine could not store, as a part of the key of its record.

@@ -43,7 +43,7 @@ impl Store {
         let latest = if !generation.counts() {
             Frozen::fill::<Fault>(generation, iter::empty())?.finish(None)?
         } else if migration::is_needed(&generation) {
-            migration::run(generation)?
+            migration::run(&generation)?
         } else {
             Frozen::open(generation)?
         };
@@ -105,7 +105,7 @@ impl Store {
         let mut state = self.upkeep.await_room(buffer::size(&commit.writes))?;
         let latest = &mut state.latest;
         let removed_before = latest.removed_bytes;
-        // After a crash, only the stored types tell that a command has failed for its own before.
+        // After a crash, another build needs the stored types to repeat the commands as they were.
         let has_types = commit.writes.keys().any(|it| it.starts_with(TYPES.start));
         commit.apply(latest);
         found.iter().for_each(|gap| _ = latest.gaps.add(gap));

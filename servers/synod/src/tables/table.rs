@@ -9,17 +9,19 @@ use std::any::type_name;
 use std::fmt::{self, Display};
 use std::marker::PhantomData;
 use std::ops::{Bound, Range, RangeBounds};
+use std::panic::Location;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::frozen::HASH_BYTES;
+use super::key::after_all;
 use super::merge::Row;
-use super::schema::Declaration;
+use super::schema;
+use super::view::Declaration;
 use super::{Error, Key, Transaction, View};
 use crate::encoding::{decode, digest, encode_answer};
-use crate::replicated::UPGRADE;
 
 /// The longest key, with the name of its table. The engine takes 64 KiB.
 pub(super) const MAX_KEY_BYTES: usize = 32 << 10;
@@ -38,6 +40,7 @@ const MAX_VALUE_BYTES: usize = 64 << 20;
 #[must_use]
 pub struct Table<K, V> {
     name: &'static str,
+    place: &'static Location<'static>,
     /// The first parts of all keys, after [`of`](Self::of).
     fixed: Vec<u8>,
     /// The table from which `of` has selected these rows, with the fixed parts of its key.
@@ -52,10 +55,12 @@ impl<K, V> Table<K, V> {
     /// # Panics
     ///
     /// If the name has more than 64 bytes. For a constant, that is an error of the compiler.
+    #[track_caller]
     pub const fn new(name: &'static str) -> Self {
         assert!(name.len() <= 64, "the name of a table has at most 64 bytes");
         Self {
             name,
+            place: Location::caller(),
             fixed: Vec::new(),
             outer: None,
             types: PhantomData,
@@ -75,7 +80,8 @@ impl<K, V> Table<K, V> {
     /// Returns the declaration of the whole table, whose key ends with the fixed parts and an `F`.
     fn declaration_through<F: Key>(&self) -> Declaration {
         let mut table = self.outer.clone().unwrap_or_else(|| Declaration {
-            table: self.name,
+            name: self.name,
+            place: self.place,
             key: String::new(),
             rust: type_name::<(K, V)>(),
         });
@@ -99,7 +105,7 @@ impl<K: Key, V: Serialize + DeserializeOwned> Table<K, V> {
     /// Returns the value of a key.
     pub fn get(&self, view: &View, key: &K) -> Result<Option<V>, Error> {
         let table = self.declaration_through::<K>();
-        check_key_type(view, &table)?;
+        schema::check(view, &table)?;
         let key = self.stored_key(key);
         if key.len() > MAX_KEY_BYTES {
             return Ok(None);
@@ -120,7 +126,8 @@ impl<K: Key, V: Serialize + DeserializeOwned> Table<K, V> {
             let (key, value) = row?;
             let mut rest = &key[prefix_bytes..];
             let key = K::read(&mut rest).filter(|_| rest.is_empty());
-            let key = key.ok_or_else(|| unreadable(&table, view, "its key has another type"))?;
+            let key =
+                key.ok_or_else(|| schema::mistaken(view, &table, "a key has another type"))?;
             Ok((key, read_value(&table, view, &value)?))
         })
     }
@@ -128,8 +135,7 @@ impl<K: Key, V: Serialize + DeserializeOwned> Table<K, V> {
     /// Sets the value of a key. This also fails if either is beyond its limit, or if the value
     /// cannot be decoded again.
     pub fn insert(&self, tx: &mut Transaction, key: &K, value: &V) -> Result<(), Error> {
-        let (name, table) = (self.name, self.declaration_through::<K>());
-        check_key_type(tx, &table)?;
+        let name = self.name;
         let refuse =
             |why: &dyn Display| Error(format!("cannot insert into the table {name:?}: {why}"));
         let key = self.stored_key(key);
@@ -149,12 +155,8 @@ impl<K: Key, V: Serialize + DeserializeOwned> Table<K, V> {
         decode::<V>(&encoded).map_err(|why| refuse(&why))?;
         let hash = xxh3_64_with_seed(&key, digest(value).map_err(|why| refuse(&why))?);
         let stored = [&hash.to_le_bytes()[..], &encoded].concat();
+        schema::before_insert(tx, self.declaration_through::<K>())?;
         tx.write(&key, Some(stored.into()));
-        if tx.stores_types
-            && let Some(types) = table.as_writer(tx.types(&table), &tx.build)
-        {
-            tx.write(&table.row_key(), Some(types));
-        }
         Ok(())
     }
 
@@ -162,7 +164,7 @@ impl<K: Key, V: Serialize + DeserializeOwned> Table<K, V> {
     pub fn remove(&self, tx: &mut Transaction, key: &K) {
         let key = self.stored_key(key);
         // The transaction takes note of a mistake, which fails the command.
-        let is_allowed = check_key_type(tx, &self.declaration_through::<K>()).is_ok();
+        let is_allowed = schema::check(tx, &self.declaration_through::<K>()).is_ok();
         if is_allowed && key.len() <= MAX_KEY_BYTES {
             tx.write(&key, None);
         }
@@ -229,38 +231,15 @@ impl<A: Key, B, C, D, V> Table<(A, B, C, D), V> {
     }
 }
 
-/// Returns the first key that follows all keys with this prefix.
-fn after_all(mut prefix: Vec<u8>) -> Vec<u8> {
-    let last = prefix.iter().rposition(|byte| *byte < 0xff);
-    let last = last.expect("the length of the name is less");
-    prefix.truncate(last + 1);
-    prefix[last] += 1;
-    prefix
-}
-
 /// Returns the rows of a range, or only the error for another type of key.
 fn checked_range<'a>(
     view: &'a View,
     table: &Declaration,
     keys: Range<Vec<u8>>,
 ) -> impl DoubleEndedIterator<Item = Result<Row, Error>> + use<'a> {
-    let mistake = check_key_type(view, table).err();
+    let mistake = schema::check(view, table).err();
     let rows = mistake.is_none().then(|| view.range(keys));
     (mistake.map(Err).into_iter()).chain(rows.into_iter().flatten())
-}
-
-/// Fails if the table has rows whose keys are of another type. An empty table may change its type.
-fn check_key_type(view: &View, table: &Declaration) -> Result<(), Error> {
-    let Some(stored) = view.types(table).filter(|it| !it.allows(&table.key)) else {
-        return Ok(());
-    };
-    let prefix = Table::<(), ()>::new(table.table).stored_key(&());
-    let first = view.range(prefix.clone()..after_all(prefix)).next();
-    let [stored, own] = [stored.key(), &table.key].map(|it| it.trim_end_matches(','));
-    first.transpose()?.map_or(Ok(()), |_| {
-        let why = format_args!("its keys are ({stored}), and this declaration has ({own})");
-        Err(mistaken(table, view, why))
-    })
 }
 
 fn read_value<V: DeserializeOwned>(
@@ -269,33 +248,7 @@ fn read_value<V: DeserializeOwned>(
     stored: &[u8],
 ) -> Result<V, Error> {
     let encoded = stored.get(HASH_BYTES..).unwrap_or_default();
-    decode(encoded).map_err(|why| unreadable(table, view, why))
-}
-
-/// Takes note of a row that cannot be read. If only this declaration has written the table, a later
-/// release may have changed its types, and other nodes may read the row.
-fn unreadable(table: &Declaration, view: &View, why: impl Display) -> Error {
-    match view
-        .types(table)
-        .and_then(|it| it.other_writers(table).next())
-    {
-        Some((_, other)) => mistaken(table, view, format_args!("it has rows of {other}: {why}")),
-        None => view.fail(format_args!(
-            "cannot read a row of the table {:?}: {why}; {UPGRADE}",
-            table.table
-        )),
-    }
-}
-
-/// Takes note of an access with other types than the table has.
-fn mistaken(table: &Declaration, view: &View, why: impl Display) -> Error {
-    let error = Error(format!(
-        "cannot use the table {:?} as {}: {why}; give each table a name of its own, and a new name \
-         if its types change",
-        table.table, table.rust
-    ));
-    view.mistake.get_or_init(|| (table.clone(), error.clone()));
-    error
+    decode(encoded).map_err(|why| schema::unreadable(view, table, why))
 }
 
 impl<K, V> fmt::Debug for Table<K, V> {

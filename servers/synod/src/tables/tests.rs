@@ -15,6 +15,7 @@ use tempfile::TempDir;
 
 use super::store::UNIT_BYTES;
 use super::*;
+use crate::api::TypeCheck;
 use crate::durable::Durable as _;
 
 const UNIT: u64 = UNIT_BYTES / 512;
@@ -31,6 +32,8 @@ enum Step {
     /// Reads at most so many rows, each from the back if its bit is set.
     Read(Range<u64>, usize, u64),
     Fail,
+    /// Inserts into a second table named `rows`, whose keys are text.
+    Named,
 }
 
 type Found = Vec<(u64, usize)>;
@@ -66,6 +69,7 @@ impl OnTables for Load {
                     found.push((0, ROWS.remove_range(tx, keys, most)?))
                 }
                 Step::Read(..) => found.extend(Self::query(tx, &step)?),
+                Step::Named => Table::new("rows").insert(tx, &String::from("a"), &())?,
                 Step::Fail => return Err("fails".into()),
             }
         }
@@ -86,6 +90,7 @@ const ALL: Step = Step::Read(0..u64::MAX, usize::MAX, 0);
 struct Node {
     tables: Tables<Load>,
     directory: TempDir,
+    type_check: TypeCheck,
 }
 
 impl Node {
@@ -95,7 +100,11 @@ impl Node {
 
     fn open(directory: TempDir, unit_bytes: u64) -> Self {
         let tables = Tables::with_unit(directory.path(), unit_bytes).unwrap();
-        Self { tables, directory }
+        Self {
+            tables,
+            directory,
+            type_check: TypeCheck::Off,
+        }
     }
 
     fn reopen(self) -> Self {
@@ -106,6 +115,7 @@ impl Node {
 
     fn apply(&mut self, steps: Vec<Step>) -> Result<Found, String> {
         let cx = &mut Context::new(LogIndex(1), UNIX_EPOCH);
+        cx.step.type_check = self.type_check;
         self.tables.apply(steps, cx).unwrap()
     }
 
@@ -139,7 +149,7 @@ impl Node {
 fn wait_until(holds: impl Fn() -> bool) {
     let deadline = Instant::now() + Duration::from_secs(60);
     while !holds() {
-        assert!(Instant::now() < deadline, "the files keep removed rows");
+        assert!(Instant::now() < deadline, "the files have not changed");
         thread::sleep(Duration::from_millis(10));
     }
 }
@@ -191,6 +201,7 @@ fn expected(map: &mut BTreeMap<u64, usize>, steps: &[Step]) -> Result<Found, Str
                 let rows = changed.range(keys).map(|(key, bytes)| (*key, *bytes));
                 found.extend(both_ends(rows, most, ends));
             }
+            Step::Named => unreachable!(),
             Step::Fail => return Err("fails".into()),
         }
     }
@@ -278,6 +289,106 @@ fn removed_rows_free_their_disk_once_it_has_room_for_the_others() {
     node.tables.store.upkeep.lock().free_bytes = None;
     wait_until(is_rewritten);
     node.shrinks_to(500 * 430 + UNIT);
+}
+
+#[test]
+#[cfg_attr(windows, ignore = "needs a limit of open files")]
+fn a_compaction_without_descriptors_leaves_no_file() {
+    let mut node = Node::new(UNIT);
+    let tree = node.tables.store.freeze().files.tree;
+    tree.progress.shortages.store(3, Relaxed);
+    node.fill((0..2000).map(scatter));
+    wait_until(|| tree.progress.shortages.load(Relaxed) == 0);
+    wait_until(|| {
+        let list = list::read(&tree.generation.engine_path(), "current");
+        let listed = list.map(|it| list::runs(&it).unwrap().iter().flatten().count());
+        listed.is_ok_and(|it| it == tree.present().unwrap().len())
+    });
+    drop(tree);
+    assert_eq!(node.reopen().commit([ALL]).len(), 2000);
+}
+
+/// The engine writes the sorted files as fjall has it do: with tombstones, and several versions of a key.
+#[test]
+fn the_migration_takes_the_latest_entry_from_plain_and_compressed_files() {
+    use lsm_tree::config::CompressionPolicy;
+    use lsm_tree::{AbstractTree as _, CompressionType, Config, SequenceNumberCounter};
+    use synod_core::Encode as _;
+
+    for compression in [CompressionType::None, CompressionType::Lz4] {
+        let (directory, rng) = (TempDir::new().unwrap(), &mut Rng::new(1));
+        let old = directory.path().join("fjall-0");
+        let numbers = SequenceNumberCounter::new(1);
+        let config = Config::new(old.join("keyspaces/1"), numbers.clone(), numbers.clone());
+        let config = config.data_block_compression_policy(CompressionPolicy::all(compression));
+        let engine = config.open().unwrap();
+        let mut rows = BTreeMap::new();
+        for round in 0..8 {
+            for _ in 0..1000 {
+                let key = [0, rng.below(5) as u8, rng.below(256) as u8].to_vec();
+                let value =
+                    Vec::from_iter((0..rng.within(8, 300)).map(|it| rng.below(it + 1) as u8));
+                if rng.below(3) == 0 {
+                    rows.remove(&key);
+                    engine.remove(key, numbers.next());
+                } else {
+                    rows.insert(key.clone(), value.clone());
+                    engine.insert(key, value, numbers.next());
+                }
+            }
+            let mut totals = frozen::Totals::default();
+            rows.iter().for_each(|(key, value)| totals.add(key, value));
+            // The files of an ingestion have their number in the list. It flushes the rows first.
+            let mut ingestion = engine.ingestion().unwrap();
+            ingestion
+                .write("h", &(1_u8, totals).to_bytes()[..])
+                .unwrap();
+            ingestion.finish().unwrap();
+            if round == 4 {
+                engine.major_compact(UNIT, 0).unwrap();
+            }
+        }
+        drop(engine);
+        for name in ["version", "0.jnl"] {
+            fs::write(old.join(name), "").unwrap();
+        }
+
+        let node = Node::open(directory, UNIT);
+        let mut pass = node.tables.store.freeze().into_pass();
+        let copied = pass.rows().map(Result::unwrap);
+        assert!(
+            copied
+                .map(|(key, value)| (key.to_vec(), value.to_vec()))
+                .eq(rows)
+        );
+    }
+}
+
+#[test]
+fn rows_without_a_stored_type_are_not_locked_away_by_another_declaration() {
+    let own = Step::Insert(1, 0);
+    for earlier in [vec![own.clone()], vec![own.clone(), Step::Named]] {
+        let mut node = Node::new(UNIT_BYTES);
+        let has_both = earlier.len() == 2;
+        node.commit(earlier);
+        node.type_check = TypeCheck::Listed;
+        node.tables.begin().unwrap();
+        for _ in 0..2 {
+            assert_eq!(node.apply(vec![Step::Named]).is_ok(), has_both);
+            assert_eq!(node.apply(vec![own.clone()]), Ok(vec![]));
+        }
+        node.tables.commit(&[]).unwrap();
+        // New types reach the files without a sync.
+        wait_until(|| {
+            node.tables
+                .store
+                .freeze()
+                .files
+                .get(b"arows")
+                .unwrap()
+                .is_some()
+        });
+    }
 }
 
 #[test]

@@ -9,7 +9,7 @@
 
 use std::collections::VecDeque;
 use std::ops::Range;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, Weak};
 use std::{fs, io};
@@ -20,10 +20,10 @@ use lsm_tree::config::{CompressionPolicy, PartitioningPolicy, PinningPolicy};
 use lsm_tree::{AbstractTree as _, AnyTree, Cache, Config, DescriptorTable, Guard as _};
 use lsm_tree::{SeqNo, SequenceNumberCounter, Slice};
 use synod_store::system::{remove_file, rename, sync_directory};
-use xxhash_rust::xxh3::xxh3_128;
 
 use super::fault::{Fault, Result, patiently};
-use super::generation::Generation;
+use super::generation::{Generation, numbered};
+use super::list;
 use super::merge::{Entries, Entry};
 use crate::runtime::lock;
 
@@ -62,18 +62,24 @@ pub(super) struct Progress {
     pub(super) bytes: AtomicU64,
     /// Whether compactions must fail, because the tree is closed or replaced.
     pub(super) is_cancelled: AtomicBool,
+    /// The number of compactions that will lack a file descriptor.
+    #[cfg(test)]
+    pub(super) shortages: AtomicU64,
 }
 
 impl Tree {
-    /// Opens the tree in `path`, or creates it if the generation does not count yet.
-    pub(super) fn open(generation: Generation, path: &Path) -> Result<Arc<Self>> {
+    /// Opens the tree of a generation, or creates it if the generation does not count yet.
+    pub(super) fn open(generation: Generation) -> Result<Arc<Self>> {
+        let path = &generation.engine_path();
         if generation.counts() {
-            check_list(path, "current").or_else(|why| match why {
-                Fault::Damaged(_) if check_list(path, SPARE).is_ok() => {
-                    Ok(rename(path.join(SPARE), path.join("current"))?)
-                }
-                _ => Err(why),
-            })?;
+            list::read(path, "current")
+                .map(drop)
+                .or_else(|why| match why {
+                    Fault::Damaged(_) if list::read(path, SPARE).is_ok() => {
+                        Ok(rename(path.join(SPARE), path.join("current"))?)
+                    }
+                    _ => Err(why),
+                })?;
             // The engine deletes the files of earlier lists, and a kill may have come before its sync.
             sync_directory(path)?;
         }
@@ -127,6 +133,11 @@ impl Tree {
         &self,
         entries: impl Iterator<Item = Result<Entry, E>>,
     ) -> Result<(), E> {
+        let mut entries = entries.peekable();
+        if entries.peek().is_none() {
+            // The engine would leave an empty file, which hides a deleted one from `check_presence`.
+            return Ok(());
+        }
         let mut ingestion = patiently(|| Ok(self.engine.ingestion()?))?;
         for entry in entries {
             let written = match entry? {
@@ -144,22 +155,36 @@ impl Tree {
     pub(super) fn compact(&self, file_bytes: u64) -> Result<bool> {
         let levels = Arc::new(Leveled::default().with_table_target_size(file_bytes));
         let before = self.numbers.get();
-        patiently(|| {
-            Ok(self
-                .engine
-                .compact(levels.clone(), self.earliest_reader())?)
-        })?;
-        let has_changed = self.numbers.get() > before;
-        has_changed.then(|| self.secure_list()).transpose()?;
-        Ok(has_changed)
+        self.engine.compact(levels, self.earliest_reader())?;
+        Ok(self.numbers.get() > before)
     }
 
     /// Writes all rows into new files. It drops each value that was replaced before the earliest
-    /// reader. A failed attempt leaves its files until the next start, so this makes only one.
+    /// reader.
     pub(super) fn rewrite(&self, file_bytes: u64) -> Result<()> {
         let engine = &self.engine;
-        engine.major_compact(file_bytes, self.earliest_reader())?;
-        self.secure_list()
+        Ok(engine.major_compact(file_bytes, self.earliest_reader())?)
+    }
+
+    /// Returns the numbers and the paths of all sorted files, listed or not.
+    pub(super) fn present(&self) -> Result<Vec<(u64, PathBuf)>> {
+        patiently(|| numbered(&self.path.join("tables"), |name| Some(name)))
+    }
+
+    /// Deletes the files of a failed compaction, which the engine would keep until the next start.
+    /// `before` were present when it began. No flush or compaction may run.
+    pub(super) fn remove_abandoned(&self, before: &[(u64, PathBuf)]) -> Result<()> {
+        // The compaction may have stored its list, although the engine goes on with the earlier one.
+        self.release()?;
+        let Some(runs) = list::runs(&patiently(|| list::read(&self.path, "current"))?) else {
+            return Ok(());
+        };
+        for file @ (id, path) in &self.present()? {
+            if !before.contains(file) && runs.iter().flatten().all(|it| it.id != *id) {
+                _ = remove_file(path);
+            }
+        }
+        Ok(())
     }
 
     /// Deletes the replaced files that no reader needs. The engine does so only when its list of
@@ -235,27 +260,6 @@ fn is_removal(key: &[u8], value: &[u8]) -> bool {
     value.is_empty() && key < END_OF_ROWS
 }
 
-/// Checks the list of the files. The file `current` has its number and its checksum, and the engine
-/// reads only the number. It would delete each file that a damaged list omits, and begin a new tree
-/// if `current` is missing.
-fn check_list(tree: &Path, current: &str) -> Result<()> {
-    let read = |name: &str| {
-        fs::read(tree.join(name)).map_err(|error| match error.kind() {
-            io::ErrorKind::NotFound => Fault::Damaged(format!("the file `{name}` is missing")),
-            _ => error.into(),
-        })
-    };
-    let current = read(current)?;
-    let Some((number, checksum)) = current.split_first_chunk() else {
-        return Err(Fault::Damaged("the file `current` is cut short".into()));
-    };
-    let name = format!("v{}", u64::from_le_bytes(*number));
-    if !checksum.starts_with(&xxh3_128(&read(&name)?).to_le_bytes()) {
-        return Err(Fault::Damaged(format!("the checksum of `{name}` is wrong")));
-    }
-    Ok(())
-}
-
 /// The observer of each entry that a compaction keeps.
 struct Filter(Arc<Progress>);
 
@@ -273,6 +277,13 @@ impl CompactionFilter for Filter {
     fn filter_item(&mut self, item: ItemAccessor<'_>, cx: &Context) -> lsm_tree::Result<Verdict> {
         if self.0.is_cancelled.load(Relaxed) {
             return Err(io::Error::other("the tables are closed").into());
+        }
+        #[cfg(test)]
+        if (self.0.shortages)
+            .fetch_update(Relaxed, Relaxed, |it| it.checked_sub(1))
+            .is_ok()
+        {
+            return Err(io::Error::from_raw_os_error(24).into());
         }
         let (key, value) = (item.key(), item.value()?);
         (self.0.bytes).fetch_add((key.len() + value.len()) as u64, Relaxed);

@@ -188,6 +188,7 @@ impl Upkeep {
             }
             let due = plan.take_if(|it| self.may_begin(it, tree));
             if self.compact(tree, due.as_ref())? {
+                tree.secure_list()?;
                 let runs = tree.runs();
                 let state = &mut *self.lock();
                 if Arc::ptr_eq(&state.latest.files.tree, tree) {
@@ -235,12 +236,24 @@ impl Upkeep {
         if dead <= (stored / 3).max(self.unit_bytes / 4) {
             return Ok(None);
         }
+        self.await_end_of_removal(live);
+        let removed_bytes = self.lock().latest.removed_bytes;
         self.flush()?;
         Ok(Some(Plan {
             number: *self.lock().latest.files.number,
             removed_bytes,
             refused: None,
         }))
+    }
+
+    /// Waits while the rows shrink quickly from `live` bytes, unless level 0 needs a compaction. A
+    /// rewrite beside a mass removal would slow it down, and copy rows that are about to go.
+    fn await_end_of_removal(&self, mut live: u64) {
+        while let Some(state) = self.wait(PAUSE, |it| it.runs > USUAL_RUNS)
+            && state.latest.totals.bytes + self.unit_bytes / 16 < live
+        {
+            live = state.latest.totals.bytes;
+        }
     }
 
     fn may_begin(&self, plan: &mut Plan, tree: &Tree) -> bool {
@@ -273,7 +286,7 @@ impl Upkeep {
         if rewrite.is_none() {
             self.lock().slowest_pace = SLOWEST_PACE;
             let runs = tree.runs();
-            let has_changed = tree.compact(file_bytes)?;
+            let has_changed = self.attempt(tree, || tree.compact(file_bytes))?;
             // The engine does nothing if it cannot compact the fullest level, whatever level 0 has.
             if has_changed || runs <= 2 * USUAL_RUNS {
                 return Ok(has_changed);
@@ -282,11 +295,24 @@ impl Upkeep {
         // No other compaction can run meanwhile. At this pace, level 0 gains at most 64 runs.
         let live = self.lock().latest.totals.bytes;
         self.lock().slowest_pace = live / (64 * self.unit_bytes);
-        patiently(|| {
+        self.attempt(tree, || {
             // Commits may wait for a rewrite without a plan, so that one must succeed or fail.
             let may_run = rewrite.is_none() || self.has_room(tree);
             may_run.then(|| tree.rewrite(file_bytes)).transpose()?;
             Ok(may_run)
+        })
+    }
+
+    /// Repeats a compaction while it lacks a file descriptor. Any other failure closes the tables.
+    fn attempt(&self, tree: &Tree, compact: impl Fn() -> Result<bool>) -> Result<bool> {
+        patiently(|| {
+            let before = tree.present()?;
+            let outcome = compact();
+            if let Err(Fault::NoDescriptor(_)) = outcome {
+                let _flushing = lock(&self.flushing);
+                tree.remove_abandoned(&before)?;
+            }
+            outcome
         })
     }
 

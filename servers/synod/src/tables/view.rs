@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::fmt::{self, Display};
 use std::ops::{Deref, Range};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::panic::Location;
+use std::sync::{Mutex, OnceLock};
 use std::{cmp, iter};
 
 use lsm_tree::Slice;
@@ -13,7 +14,6 @@ use super::fault::patiently;
 use super::frozen::Frozen;
 use super::gaps::Gaps;
 use super::merge::{End, Entries, Row, Writes, overlay};
-use super::schema::{Declaration, Types};
 use crate::runtime::lock;
 use crate::watch;
 
@@ -34,6 +34,18 @@ pub struct View {
     pub(super) mistake: OnceLock<(Declaration, Error)>,
 }
 
+/// The name and the types of a [`Table`](super::Table), before any `of`.
+#[derive(Clone, Debug)]
+pub(super) struct Declaration {
+    pub(super) name: &'static str,
+    /// The parts of the key.
+    pub(super) key: String,
+    /// The Rust types of the key and the value.
+    pub(super) rust: &'static str,
+    /// The call of `Table::new`.
+    pub(super) place: &'static Location<'static>,
+}
+
 struct ViewGaps {
     all: Gaps,
     /// The gaps that this view has found, and that later ones may use.
@@ -45,8 +57,8 @@ pub struct Transaction {
     pub(super) view: View,
     /// Whether an insert stores the types of its table.
     pub(super) stores_types: bool,
-    /// The identity of this program, for those types.
-    pub(super) build: Arc<str>,
+    /// The declarations through which the present command has inserted rows.
+    pub(super) writers: Vec<Declaration>,
     /// The keys that the present command has written, each with its earlier write.
     undo: BTreeMap<Slice, Option<Option<Slice>>>,
 }
@@ -98,13 +110,6 @@ impl View {
         overlay(self.stored.range(keys), &self.writes, keys)
     }
 
-    /// Returns the stored types of a table.
-    pub(super) fn types(&self, table: &Declaration) -> Option<Types<'_>> {
-        let key = &table.row_key()[..];
-        let value = (self.writes.get(key)).or_else(|| self.stored.types.get(key))?;
-        Types::read(value.as_ref()?)
-    }
-
     /// Takes note of a fault, and returns it.
     pub(super) fn fail(&self, why: impl Display) -> Error {
         self.fault.get_or_init(|| Error(why.to_string())).clone()
@@ -135,11 +140,11 @@ impl View {
 }
 
 impl Transaction {
-    pub(super) fn new(stored: Frozen, build: Arc<str>) -> Self {
+    pub(super) fn new(stored: Frozen) -> Self {
         Self {
             view: View::new(stored),
             stores_types: false,
-            build,
+            writers: Vec::new(),
             undo: BTreeMap::new(),
         }
     }

@@ -1,7 +1,7 @@
 //! The last phase of a start, which cannot fail: the tasks of the server run, and clients get
 //! answers.
 
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 
 use futures::FutureExt as _;
 use futures::channel::mpsc;
@@ -17,7 +17,6 @@ use crate::address_book::AddressBook;
 use crate::client::{RawClient, Route};
 use crate::endpoint::{self, Doors, Endpoint, Gate, Operations, Question, Reachability, Readiness};
 use crate::engine::markers;
-use crate::membership::{Lifecycle, TYPES_OF_TABLES};
 use crate::runtime::lock;
 use crate::server::peers::command_compatibility;
 use crate::server::peers::lifecycle_driver::{self, Driver};
@@ -54,11 +53,6 @@ pub(super) async fn serve<L: Log>(joined: Joined<L>, in_use: &InUse, ended: Rele
         transport: peers.transport,
         clock: runtime.clone(),
     };
-    let lifecycle = Arc::downgrade(&peers.lifecycle);
-    shared.has_other_builds.get_or_init(|| {
-        let differs = |it: Arc<Mutex<Lifecycle>>| lock(&it).contacts.other_builds().count() > 0;
-        Box::new(move || lifecycle.upgrade().is_none_or(differs))
-    });
     let (node, handle) = Node::new(log, engine, environment, joined.node);
     let node = node.with_database(database).postpone_snapshots_while({
         let (engine, lifecycle) = (Arc::clone(&shared), Arc::clone(&peers.lifecycle));
@@ -76,7 +70,7 @@ pub(super) async fn serve<L: Log>(joined: Joined<L>, in_use: &InUse, ended: Rele
     let gate = Gate {
         questions,
         doors: Doors::default(),
-        owes_types: parts.rules.release.has_service(TYPES_OF_TABLES).into(),
+        proposed_builds: Vec::new().into(),
         rules: parts.rules,
         time_deadline: OnceLock::new(),
         has_time: restored.state.is_none().into(),

@@ -100,8 +100,7 @@ async fn act_on_news(endpoint: &Endpoint, observer: &Observer) {
                         Event::Notice("is no longer isolated".into())
                     }
                 }
-                News::Warning(text) => Event::Warning(text),
-                News::Mistake(why) => Event::Warning(format!("has failed a command: {why}")),
+                News::Warning(text) | News::Mistake(text) => Event::Warning(text),
                 News::Compared(found) if found.has_difference() => {
                     agreement.failed(endpoint.runtime.now(), &found);
                     agreement.incident(endpoint.runtime.now(), "divergence", &found);
@@ -247,20 +246,20 @@ async fn announce_release(endpoint: &Endpoint) {
 }
 
 /// While this node leads, raises the version of the cluster until it is that of this release, and
-/// lets its tables store their types.
+/// lists the builds for its tables.
 async fn raise_version(endpoint: &Endpoint) {
     let (gate, node) = (&endpoint.gate, &endpoint.node);
     let task = Task::start("upgrade", node.node().0);
     let is_behind = || gate.engine.version() < gate.rules.release.version;
-    while (is_behind() || gate.engine.missing_origin().is_some() || gate.lacks_types())
+    while (is_behind() || gate.engine.missing_origin().is_some() || gate.engine.listing.lacks_own())
         && endpoint.outcome.get().is_none()
     {
         if endpoint.leads() {
             task.attempted(endpoint.runtime.now(), &gate.raise().await);
         } else {
-            // This node may have passed the entry while it ran release 0.1.5.
-            if gate.lacks_types() && gate.engine.has_begun() {
-                gate.store_types().await;
+            // This node may have passed the leader's list while it ran release 0.1.5.
+            if gate.engine.has_begun() {
+                gate.list_builds().await;
             }
             task.idle();
         }
@@ -293,7 +292,7 @@ async fn fire_timers(endpoint: &Endpoint) {
             continue;
         }
         // An isolated node may ignore its entries, so its timers would stay due.
-        if !endpoint.leads() || gate.engine.is_isolated() {
+        if !endpoint.leads() || gate.engine.is_isolated() || !gate.list_builds().await {
             task.idle();
             runtime.sleep(PAUSE).await;
             continue;

@@ -67,7 +67,7 @@ impl<D: Durable<Command: Debug, Response: Debug>> Node<'_, D> {
     fn take(&mut self, position: usize, step: &Step) -> Result<Seen> {
         let (engine, index) = (&mut self.engine, LogIndex(position as u64 + 1));
         if position == 0 {
-            engine.control(index, Control::StoreTypes, false)?;
+            engine.control(index, Control::Builds(vec!["any".into()]), false)?;
             apply::<D>(engine, index, &Step::Upgrade(self.setup.first_version))?;
         }
         let output = apply::<D>(engine, index, step)?;

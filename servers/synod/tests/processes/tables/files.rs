@@ -115,14 +115,14 @@ fn the_list_before_a_failed_change_opens() {
     let directory = tempfile::tempdir().unwrap();
     commit(&mut open(directory.path()), "a");
     let tree = directory.path().join("fjall-0/version");
-    fs::remove_file(tree.join("current")).unwrap();
-    fs::write(
-        tree.join("current"),
-        [&9_u64.to_le_bytes()[..], &[0; 17]].concat(),
-    )
-    .unwrap();
-    fs::write(tree.join("v9"), "").unwrap();
-    assert_eq!(open(directory.path()).query(&ALL).unwrap(), [row("a")]);
+    // The first start uses up the earlier list, and must keep it again.
+    for _ in 0..2 {
+        fs::remove_file(tree.join("current")).unwrap();
+        let current = [&9_u64.to_le_bytes()[..], &[0; 17]].concat();
+        fs::write(tree.join("current"), current).unwrap();
+        fs::write(tree.join("v9"), "").unwrap();
+        assert_eq!(open(directory.path()).query(&ALL).unwrap(), [row("a")]);
+    }
 }
 
 /// The test runs itself again in a process of its own, with few descriptors.

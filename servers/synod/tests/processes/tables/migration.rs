@@ -78,6 +78,8 @@ fn several_journals_and_a_torn_last_batch_are_no_damage() {
         (vec![(3, all[last - 2..].concat())], 3),
         (vec![(0, [all[..last].concat(), torn].concat())], 2),
         (vec![(4, vec![])], 0),
+        // The journal ends before the sorted file does.
+        (vec![(0, all[0].clone())], 0),
     ] {
         let directory = unpacked("lz4.txt");
         write_journals(directory.path(), &journals);
@@ -115,6 +117,19 @@ fn damage_stops_the_migration_and_changes_no_file() {
         let before = contents(&directory.path().join("fjall-1"));
         assert_says(Tables::<Steps>::open(&directory), text);
         assert!(contents(&directory.path().join("fjall-1")) == before);
+    }
+
+    // The header of the first block, its entries, and the whole file.
+    for at in [Some(4), Some(22), Some(60), None] {
+        let directory = unpacked("lz4.txt");
+        let file = directory.path().join("fjall-1/keyspaces/1/tables/2");
+        let mut bytes = fs::read(&file).unwrap();
+        fs::remove_file(&file).unwrap();
+        if let Some(at) = at {
+            bytes[at] ^= 1;
+            fs::write(file, bytes).unwrap();
+        }
+        assert_says(Tables::<Steps>::open(&directory), "`tables/2`");
     }
 
     let directory = unpacked("lz4.txt");

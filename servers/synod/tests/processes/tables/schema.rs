@@ -6,6 +6,7 @@ use std::panic::catch_unwind;
 use std::path::Path;
 use std::time::Duration;
 
+use futures::future::join_all;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use synod::tables::{Error, Key, OnTables, Table, Tables, Transaction, View};
@@ -16,7 +17,9 @@ use tempfile::TempDir;
 
 use super::files::contents;
 use crate::pods::Log;
-use crate::support::{PATIENCE, all_founded, assert_says, patient, soon};
+use crate::support::{PATIENCE, all_founded, assert_says, patient, soon, stop_all};
+
+const EARLIER_BUILD: &str = "start them with the earlier build";
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 enum Command {
@@ -27,10 +30,12 @@ enum Command {
     /// Inserts each account again.
     Rewrite,
     Clear,
-    /// Inserts into a second table named `accounts`, which has other keys.
+    /// Inserts into a second table named `accounts`, which has other keys. Version 3 renames it.
     Nickname,
     /// Inserts into a second table named `accounts`, which has other values.
     Note(u8),
+    /// Inserts into a second table named `accounts`, which has the same types.
+    Bonus,
 }
 
 /// A release whose accounts have these keys and values.
@@ -53,7 +58,7 @@ impl<K: Key + From<u8> + 'static, V: Account, const VERSION: u32> OnTables for B
     fn apply(
         tx: &mut Transaction,
         command: Command,
-        _: &mut Context<Tables<Self>>,
+        cx: &mut Context<Tables<Self>>,
     ) -> Result<u64, String> {
         let accounts = Table::<K, V>::new("accounts");
         let all = |tx: &View| accounts.range(tx, ..).collect::<Result<Vec<_>, _>>();
@@ -68,6 +73,10 @@ impl<K: Key + From<u8> + 'static, V: Account, const VERSION: u32> OnTables for B
                 (all(tx)?.iter()).try_for_each(|(k, v)| accounts.insert(tx, k, v))?
             }
             Command::Clear => _ = accounts.remove_range(tx, .., 100)?,
+            Command::Bonus => Table::<K, V>::new("accounts").insert(tx, &7.into(), &1.into())?,
+            Command::Nickname if cx.version() >= 3 => {
+                Table::new("nicknames").insert(tx, &String::from("ada"), &1)?;
+            }
             Command::Nickname => Table::new("accounts").insert(tx, &String::from("ada"), &1)?,
             Command::Note(key) => Table::new("accounts").insert(tx, &K::from(key), &true)?,
         }
@@ -151,11 +160,15 @@ impl Nodes {
         }
     }
 
-    async fn start<S: OnTables>(&self, id: u64) -> Server<Tables<S>> {
+    async fn open<S: OnTables>(&self, id: u64) -> Tables<S> {
         let open = || Tables::open(self.root.path().join(id.to_string()));
         // A node that fails reports its end before its tables are closed.
         eventually(async || open().is_ok()).await;
-        let tables = open().unwrap();
+        open().unwrap()
+    }
+
+    async fn start<S: OnTables>(&self, id: u64) -> Server<Tables<S>> {
+        let tables = self.open(id).await;
         let node = self.log.of(self.cluster.node(id), id);
         soon(node.start_durable(tables)).await.unwrap()
     }
@@ -192,7 +205,9 @@ pub(crate) async fn one_name(log: Log) {
     log.says(&["checks the types of its tables"]).await;
     assert_eq!(submit(&server, Command::Credit(7)).await, Ok(1));
     assert!(submit(&server, Command::Nickname).await.is_err());
-    log.says(&["has failed a command"]).await;
+    log.says(&["has failed the command"]).await;
+    assert_eq!(submit(&server, Command::Bonus).await, Ok(0));
+    log.says(&["through two declarations", "schema.rs"]).await;
     server.shutdown().await.unwrap();
 }
 
@@ -250,10 +265,7 @@ async fn upgrade_of_one_node<const VERSION: u32>() {
 
     let changed = nodes.start::<Bank<i64, u64, VERSION>>(3).await;
     assert_eq!(submit(&servers[0], Command::Credit(7)).await, Ok(2));
-    assert_says(
-        soon(changed.stopped()).await,
-        "the build that has written the table",
-    );
+    assert_says(soon(changed.stopped()).await, EARLIER_BUILD);
     let server = nodes.start::<First>(3).await;
     assert_eq!(submit(&server, Command::Credit(7)).await, Ok(3));
 }
@@ -277,7 +289,7 @@ async fn another_type_of_key_stops_a_node_that_repeats_a_command_after_a_kill() 
     fs::rename(earlier, tables).unwrap();
 
     let changed = nodes.start::<Bank<i64, u64, 1>>(1).await;
-    assert_says(soon(changed.stopped()).await, "the build that has written");
+    assert_says(soon(changed.stopped()).await, EARLIER_BUILD);
     let server = nodes.start::<First>(1).await;
     assert_eq!(submit(&server, Command::Credit(7)).await, Ok(3));
 }
@@ -298,7 +310,7 @@ async fn two_tables_of_one_name_fail_commands_and_stop_no_node() {
         "rows of (u64, bool)",
     );
     (nodes.log)
-        .says(&["3: ", "has failed a command", "rows of"])
+        .says(&["3: ", "has failed the command", "rows of"])
         .await;
 
     // Nor does the known mistake stop the node that an upgrade has reached.
@@ -306,6 +318,59 @@ async fn two_tables_of_one_name_fail_commands_and_stop_no_node() {
     let later = nodes.start::<Bank<u64, u64, 2>>(3).await;
     assert_says(submit(&later, Command::Nickname).await, "name of its own");
     assert_eq!(submit(&later, Command::Credit(7)).await, Ok(2));
+
+    // The cure is a new name from a new version on.
+    later.shutdown().await.unwrap();
+    stop_all(&servers[..2]).await;
+    let cured = join_all([1, 2, 3].map(|id| nodes.start::<Bank<u64, u64, 3>>(id))).await;
+    nodes.log.says(&["uses version 3"]).await;
+    assert_eq!(submit(&cured[0], Command::Nickname).await, Ok(0));
+    eventually(async || nodes.verify().await.is_ok_and(|agreeing| agreeing == 3)).await;
+}
+
+/// When node 3 gets the second credit, all members have its build. They had another when they applied it.
+#[tokio::test]
+async fn another_type_of_key_stops_a_node_that_catches_up_after_the_rollout() {
+    let nodes = Nodes::new(3);
+    let servers = nodes.found::<First>().await;
+    assert_eq!(submit(&servers[2], Command::Credit(7)).await, Ok(1));
+    servers[2].shutdown().await.unwrap();
+    assert_eq!(submit(&servers[0], Command::Credit(7)).await, Ok(2));
+    servers[1].ready(PATIENCE).await.unwrap();
+    stop_all(&servers[..2]).await;
+
+    let changed = join_all([1, 2, 3].map(|id| nodes.start::<Bank<i64, u64, 1>>(id))).await;
+    assert_says(soon(changed[2].stopped()).await, EARLIER_BUILD);
+
+    // The advice: all nodes return to the earlier build together.
+    stop_all(&changed[..2]).await;
+    let servers = nodes.found::<First>().await;
+    assert_eq!(submit(&servers[2], Command::Credit(7)).await, Ok(3));
+}
+
+/// The later build has not inserted a row, so it cannot know that the earlier one fails the command, too.
+#[tokio::test]
+async fn a_first_mistake_in_a_rollout_spares_the_earlier_build_and_can_be_skipped() {
+    let nodes = Nodes::new(3);
+    let servers = nodes.found::<First>().await;
+    assert_eq!(submit(&servers[2], Command::Credit(7)).await, Ok(1));
+    servers[2].shutdown().await.unwrap();
+    let later = nodes.start::<Bank<u64, u64, 2>>(3).await;
+    later.ready(PATIENCE).await.unwrap();
+    assert_says(
+        submit(&servers[0], Command::Nickname).await,
+        "name of its own",
+    );
+
+    let why = soon(later.stopped()).await.unwrap_err().to_string();
+    let (entry, _) = why.split_once("entry ").unwrap().1.split_once(',').unwrap();
+    let failed = format!("has failed the command of entry {entry}:");
+    nodes.log.says(&["1: ", &failed]).await;
+    let node = nodes.cluster.node(3).skip_entry(entry.parse().unwrap());
+    let later = node
+        .start_durable(nodes.open::<Bank<u64, u64, 2>>(3).await)
+        .await;
+    assert_eq!(submit(&later.unwrap(), Command::Credit(7)).await, Ok(2));
 }
 
 #[tokio::test]
@@ -355,7 +420,7 @@ async fn a_row_that_its_own_declaration_cannot_read_stops_the_node() {
 
 #[test]
 fn check_durable_finds_two_tables_of_one_name() {
-    for second in [Command::Nickname, Command::Note(8)] {
+    for second in [Command::Nickname, Command::Note(8), Command::Bonus] {
         let commands = [Command::Credit(7), Command::Count, second];
         let failure = catch_unwind(|| {
             let open = |directory: &Path| Ok(Tables::<First>::open(directory)?);
