@@ -93,6 +93,8 @@ pub(crate) struct Step {
     pub(crate) builds_since: LogIndex,
     /// The warning of a mistake in the schema of tables, at its first occurrence.
     pub(crate) mistake: Option<String>,
+    /// Whether that mistake has failed the command, so that only this build can repeat the entry.
+    pub(crate) needs_this_build: bool,
 }
 
 /// What the log says of the builds whose tables check their types.

@@ -401,6 +401,9 @@ impl Engine {
         let response = self.written.add(self.shared.is_watched(), apply)?;
         if let Some(text) = step.mistake.take() {
             self.shared.tell(News::Mistake(text));
+            if step.needs_this_build {
+                self.shared.lock().records.mark_old(index);
+            }
         }
         self.shared.set_timers(&step);
         if self.options.feed_bytes > 0 {

@@ -7,7 +7,7 @@
 //! | `v` | the version of the cluster |
 //! | `e` | the entry from which on the cluster has format 2, which releases up to 0.1.4 refuse |
 //! | `y` | the builds that the members of a cluster with tables run, see `builds.rs` |
-//! | `b` | the last entry that no later node may replay (an upgrade, or a skipped entry), and the version then |
+//! | `b` | the last entry that no later node may replay (an upgrade, a skipped entry, or a mistake in a schema), and the version then |
 //! | `o` | the origin of this database, until other nodes are known to have its content |
 //! | `O` | the origin of the cluster |
 //! | `l` | none: this state began without the origin of the cluster |

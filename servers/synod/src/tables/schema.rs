@@ -27,7 +27,7 @@ use crate::replicated::UPGRADE;
 const WRITER: char = '+';
 const MISTAKEN: char = '-';
 
-const ADVICE: &str = "give each table a name of its own, and a new name if its types change";
+const ADVICE: &str = "give each table a name of its own, and for other types copy its rows to a new table in a new `VERSION`";
 
 /// The first declaration of each table through which this process has inserted a row, since the
 /// cluster has its present version.
@@ -69,13 +69,14 @@ impl Writers {
             let has_both = (self.first.get(table.name)).is_some_and(|(it, _)| *it != table.rust);
             if step.type_check != TypeCheck::Listed && !has_both {
                 return Err(format!(
-                    "{why}; another build may have applied this command, so stop all nodes that run \
-                     this build, and then start them with the earlier build"
+                    "{why}; another build may have applied this command, so this node stops; leave the \
+                     others running, and follow \"Mistakes in a schema\" in the manual"
                 ));
             }
             let row = with_line(key, lines, MISTAKEN, mistake);
             tx.write(&row_key(&table), Some(row));
             tx.keep();
+            step.needs_this_build = true;
             step.mistake = Some(format!(
                 "has failed the command of entry {}: {why}",
                 step.index.0
@@ -104,7 +105,7 @@ pub(super) fn check(view: &View, table: &Declaration) -> Result<(), Error> {
         return Ok(());
     }
     let [stored, own] = [stored, &table.key].map(|it| it.trim_end_matches(','));
-    let why = format_args!("its keys are ({stored}), and this declaration has ({own})");
+    let why = format_args!("its keys are stored as ({stored}), and this declaration has ({own})");
     Err(mistaken(view, table, why))
 }
 
@@ -169,7 +170,7 @@ pub(super) fn unreadable(view: &View, table: &Declaration, why: impl Display) ->
 pub(super) fn mistaken(view: &View, table: &Declaration, why: impl Display) -> Error {
     let Declaration { name, rust, .. } = table;
     let error = Error(format!(
-        "cannot use the table {name:?} as {rust}: {why}; {ADVICE}"
+        "cannot use the table {name:?} with the key and value {rust}: {why}; {ADVICE}"
     ));
     view.mistake.get_or_init(|| (table.clone(), error.clone()));
     error

@@ -110,7 +110,7 @@ impl Store {
         commit.apply(latest);
         found.iter().for_each(|gap| _ = latest.gaps.add(gap));
 
-        let is_due = has_types || latest.active.bytes >= self.upkeep.unit_bytes;
+        let is_due = latest.active.bytes >= self.upkeep.unit_bytes;
         let step = self.upkeep.unit_bytes / 16;
         let has_shrunk = latest.removed_bytes / step > removed_before / step;
         drop(state);
@@ -119,6 +119,9 @@ impl Store {
                 state.wants_flush |= is_due;
                 state.wants_compaction |= has_shrunk;
             });
+        }
+        if has_types {
+            self.upkeep.flush()?;
         }
         Ok(())
     }

@@ -378,16 +378,11 @@ fn rows_without_a_stored_type_are_not_locked_away_by_another_declaration() {
             assert_eq!(node.apply(vec![own.clone()]), Ok(vec![]));
         }
         node.tables.commit(&[]).unwrap();
-        // New types reach the files without a sync.
-        wait_until(|| {
-            node.tables
-                .store
-                .freeze()
-                .files
-                .get(b"arows")
-                .unwrap()
-                .is_some()
-        });
+        let stored = node.tables.store.freeze().files.get(b"arows").unwrap();
+        assert!(
+            stored.is_some(),
+            "new types are durable before the response"
+        );
     }
 }
 

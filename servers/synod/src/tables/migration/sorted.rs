@@ -23,12 +23,12 @@ pub(super) type Numbered = (u64, Entry);
 /// Returns the entries of a file by their keys, and the latest first among those of one key. The
 /// caller must stop at an error.
 pub(super) fn entries(tree: &Path, file: &Listed) -> impl Iterator<Item = Result<Numbered>> {
-    let name = format!("tables/{}", file.id);
-    let mut input = File::open(tree.join(&name)).map(BufReader::new);
+    let name = tree.join(format!("tables/{}", file.id));
+    let mut input = File::open(&name).map(BufReader::new);
     let mut block = vec::IntoIter::default();
     let fault = move |error: &io::Error| match error.kind() {
         ErrorKind::NotFound | ErrorKind::UnexpectedEof | ErrorKind::InvalidData => Fault::Damaged(
-            format!("the file `{name}` of synod 0.1.5 is missing or unsound"),
+            format!("the file {name:?} of synod 0.1.5 is missing or unsound"),
         ),
         _ => io::Error::other(error.to_string()).into(),
     };

@@ -129,7 +129,7 @@ fn damage_stops_the_migration_and_changes_no_file() {
             bytes[at] ^= 1;
             fs::write(file, bytes).unwrap();
         }
-        assert_says(Tables::<Steps>::open(&directory), "`tables/2`");
+        assert_says(Tables::<Steps>::open(&directory), "tables/2");
     }
 
     let directory = unpacked("lz4.txt");

@@ -17,9 +17,9 @@ use tempfile::TempDir;
 
 use super::files::contents;
 use crate::pods::Log;
-use crate::support::{PATIENCE, all_founded, assert_says, patient, soon, stop_all};
+use crate::support::{PATIENCE, all_founded, assert_says, patient, soon, stop_all, wait_for};
 
-const EARLIER_BUILD: &str = "start them with the earlier build";
+const EARLIER_BUILD: &str = "another build may have applied this command";
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 enum Command {
@@ -240,7 +240,7 @@ where
 
 #[tokio::test]
 async fn another_type_of_key_is_refused_unless_it_is_stored_alike_or_the_table_is_empty() {
-    let text = "its keys are (u64), and this declaration has (i64)";
+    let text = "its keys are stored as (u64), and this declaration has (i64)";
     assert_says(after_upgrade::<u64, i64>(&[]).await, text);
     assert_says(after_upgrade::<u64, Own<i64, true>>(&[]).await, text);
     assert_eq!(after_upgrade::<u64, Own<u64, true>>(&[]).await, Ok(6));
@@ -331,6 +331,11 @@ async fn two_tables_of_one_name_fail_commands_and_stop_no_node() {
 /// When node 3 gets the second credit, all members have its build. They had another when they applied it.
 #[tokio::test]
 async fn another_type_of_key_stops_a_node_that_catches_up_after_the_rollout() {
+    catch_up(false).await;
+    catch_up(true).await;
+}
+
+async fn catch_up(has_failed: bool) {
     let nodes = Nodes::new(3);
     let servers = nodes.found::<First>().await;
     assert_eq!(submit(&servers[2], Command::Credit(7)).await, Ok(1));
@@ -342,7 +347,20 @@ async fn another_type_of_key_stops_a_node_that_catches_up_after_the_rollout() {
     let changed = join_all([1, 2, 3].map(|id| nodes.start::<Bank<i64, u64, 1>>(id))).await;
     assert_says(soon(changed[2].stopped()).await, EARLIER_BUILD);
 
-    // The advice: all nodes return to the earlier build together.
+    // The advice is to replace the node if the others have failed a command, or else to go back.
+    if has_failed {
+        assert_says(submit(&changed[0], Command::Credit(8)).await, "cannot use");
+        for server in &changed[..2] {
+            wait_for(server.node(), |it| it.compacted.0 > 0).await;
+        }
+        let _new = nodes.start::<Bank<i64, u64, 1>>(4).await;
+        let admin = nodes.cluster.client().build_admin().unwrap();
+        admin
+            .replace(3, 4, &nodes.cluster.address(4))
+            .await
+            .unwrap();
+        return eventually(async || nodes.verify().await.is_ok_and(|it| it == 3)).await;
+    }
     stop_all(&changed[..2]).await;
     let servers = nodes.found::<First>().await;
     assert_eq!(submit(&servers[2], Command::Credit(7)).await, Ok(3));
