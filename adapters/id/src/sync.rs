@@ -15,5 +15,8 @@ pub(crate) fn random() -> u64 {
     if let Some(number) = crate::planted::RANDOM.get() {
         return number;
     }
+    if synod_time::lockstep::is_on() {
+        return synod_time::lockstep::random();
+    }
     RandomState::new().hash_one(std::process::id())
 }

@@ -17,7 +17,7 @@ impl UnixTime {
     #[must_use]
     #[inline]
     pub fn now() -> Self {
-        std::time::SystemTime::now().into()
+        synod_time::lockstep::system_time().into()
     }
 
     /// Returns the time `millis` milliseconds after the start of 1970.

@@ -45,13 +45,13 @@ pub mod wal;
 
 pub use apply::ApplyOn;
 pub use driver::{Driver, Environment, Limits, MachineHandle, NodeError};
-#[doc(hidden)]
-pub use handle::compact_retained;
 pub use handle::{
     CommittedError, EventOrGap, Events, Handle, MembershipError, Metrics, NodeEvent, NodeReport,
     ProposeError, ProposeResponse, ReadError, ReadResponse, SnapshotError, Stopped, TransferError,
     WaitError,
 };
+#[doc(hidden)]
+pub use handle::{apply_at_once, compact_retained};
 #[doc(hidden)]
 pub use service::Database;
 pub use service::{Config, ConfigBuilder, ConfigError, Node, OpenError};

@@ -1,7 +1,9 @@
 //! The threads on which code of the application runs.
 
 use std::io;
-use std::thread::{Builder, JoinHandle};
+use std::thread::JoinHandle;
+
+use synod_time::lockstep;
 
 /// Starts a thread in the tokio runtime of the caller, if there is one, as `spawn_blocking` does.
 /// The values of async drivers need their runtime even when they are dropped.
@@ -21,5 +23,5 @@ pub fn spawn_thread<T: Send + 'static>(
             work()
         }
     };
-    Builder::new().name(name.into()).spawn(work)
+    lockstep::spawn(name, work)
 }

@@ -22,6 +22,9 @@ mod clock;
 #[doc(hidden)]
 pub mod connection;
 mod instant;
+#[cfg(feature = "std")]
+#[doc(hidden)]
+pub mod lockstep;
 #[cfg(feature = "quanta")]
 mod quanta;
 #[cfg(feature = "std")]

@@ -1,6 +1,6 @@
 //! The clock of the standard library.
 
-use crate::{Instant, TimeSource};
+use crate::{Instant, TimeSource, lockstep};
 
 /// The monotonic clock of the operating system. It counts from its creation, and copies agree.
 #[derive(Clone, Copy, Debug)]
@@ -13,7 +13,7 @@ impl SystemClock {
     #[must_use]
     pub fn new() -> Self {
         Self {
-            start: std::time::Instant::now(),
+            start: lockstep::now(),
         }
     }
 }
@@ -27,6 +27,6 @@ impl Default for SystemClock {
 impl TimeSource for SystemClock {
     #[inline]
     fn read(&self) -> Instant {
-        Instant::START + self.start.elapsed()
+        Instant::START + lockstep::since(self.start)
     }
 }

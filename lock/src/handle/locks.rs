@@ -199,6 +199,11 @@ impl<S: Strength> Locks<S> {
     #[cfg(feature = "tokio")]
     pub fn start_with(backend: impl Backend<Strength = S>, config: Config) -> Result<Self, Error> {
         let (locks, renewals) = open_with(backend, synod_time::TokioClock::new(), config)?;
+        // The runtime of another thread would not have the paused clock of a test.
+        if synod_time::lockstep::is_on() {
+            tokio::spawn(renewals.run());
+            return Ok(locks);
+        }
         let refused = |error| Error::Invalid(format!("the renewals need a thread: {error}"));
         let driver = renewals.on_own_thread().map_err(refused)?;
         locks.session.thread.get_or_init(|| driver.thread().id());

@@ -45,7 +45,7 @@ use crate::verification::Divergence;
 pub(crate) use app::{App, OnDisk, Raw};
 pub(crate) use comparison::hash;
 pub(crate) use control::{Control, SESSION, Transfer};
-pub(crate) use database::QUICK;
+pub(crate) use database::{Markers, QUICK};
 pub(crate) use feed_page::FeedPage;
 use history::History;
 use hosted::Hosted;
@@ -318,7 +318,7 @@ impl Engine {
                 Ok(())
             }
             Control::Builds(all) => {
-                builds::list(&self.shared, &self.options, index, all);
+                self.shared.list_builds(&self.options, index, all);
                 Ok(())
             }
             Control::ReadAll => {
@@ -350,7 +350,7 @@ impl Engine {
             step.version = version;
             naming(what(version), || self.app.upgrade(&mut step))?;
         }
-        self.shared.set_timers(&step);
+        self.shared.end_step(&step);
         self.written.add_all();
         self.shared.lock().records.set_version(to);
         self.shared.version.store(to, Relaxed);
@@ -399,13 +399,7 @@ impl Engine {
         let what = || format!("entry {}, command {}", index.0, describe(command));
         let apply = || naming(what, || self.app.apply(command, &mut step));
         let response = self.written.add(self.shared.is_watched(), apply)?;
-        if let Some(text) = step.mistake.take() {
-            self.shared.tell(News::Mistake(text));
-            if step.needs_this_build {
-                self.shared.lock().records.mark_old(index);
-            }
-        }
-        self.shared.set_timers(&step);
+        self.shared.end_step(&step);
         if self.options.feed_bytes > 0 {
             let item = records::feed_item(command, &response);
             let limit = self.options.feed_bytes;
@@ -471,7 +465,7 @@ impl Engine {
             old_entries::mark_stored(&self.shared, through, &self.options.skipped);
         }
         let mut changes = BTreeMap::new();
-        let has_markers = self.shared.database.needs_format.load(Relaxed);
+        let markers = self.shared.database.markers();
         if self.shared.is_durable {
             self.shared.database.check()?;
             if matches!(self.batch, Batch::Restored) {
@@ -484,7 +478,7 @@ impl Engine {
                 records,
                 &mut self.sessions,
                 (self.cluster, through),
-                has_markers,
+                markers.needs_format(),
             ));
             self.stored = through;
         }
@@ -495,7 +489,7 @@ impl Engine {
         lock(&self.shared.queries).committed = through;
         let keys = self.written.take(self.shared.is_watched());
         self.shared.watches().on_commit(through, keys);
-        self.shared.database.has_format.store(has_markers, Relaxed);
+        self.shared.database.on_commit(markers);
         self.batch = Batch::None;
         if !self.shared.lock().records.changed.is_empty() {
             self.shared.change(|state| state.records.changed.clear());

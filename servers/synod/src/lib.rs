@@ -69,6 +69,11 @@ pub mod limit;
 #[cfg(feature = "lock")]
 pub mod lock;
 mod membership;
+#[cfg(feature = "planted")]
+#[doc(hidden)]
+pub mod planted;
+#[cfg(not(feature = "planted"))]
+mod planted;
 mod recovery_order;
 mod replicated;
 mod rights;

@@ -1,7 +1,6 @@
 //! Tasks, time and sockets on tokio or smol. No other module names a runtime.
 
 use std::any::Any;
-use std::hash::{BuildHasher as _, RandomState};
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs as _};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -12,7 +11,7 @@ use futures::channel::oneshot;
 use futures::future::{BoxFuture, Either, FutureExt as _, select};
 use synod_core::{Clock, Instant, NodeId};
 use synod_node::stream::{BoxStream, Incoming, Network};
-use synod_time::timeout;
+use synod_time::{lockstep, timeout};
 
 use crate::error::StartError;
 use crate::system;
@@ -117,6 +116,9 @@ impl Runtime {
         let (done, result) = oneshot::channel();
         let work = move || drop(done.send(catch_unwind(AssertUnwindSafe(work))));
         match &self.executor {
+            _ if lockstep::is_on() => {
+                synod_node::spawn_thread("synod-work", work).expect("a test can start threads");
+            }
             #[cfg(feature = "tokio")]
             Executor::Tokio(handle) => drop(handle.spawn_blocking(work)),
             #[cfg(feature = "smol")]
@@ -203,9 +205,33 @@ impl Clock for Runtime {
     }
 }
 
+/// Lets all later threads of servers follow the clock of the caller's runtime, if that is paused.
+pub(crate) fn follow_paused_clock() {
+    #[cfg(feature = "tokio")]
+    if let Ok(handle) = tokio::runtime::Handle::try_current() {
+        thread_local!(static PAUSED: std::cell::Cell<Option<tokio::runtime::Id>> = const { std::cell::Cell::new(None) });
+        if lockstep::is_on() {
+            let is_same = PAUSED.get().is_none_or(|it| it == handle.id());
+            return assert!(
+                is_same,
+                "drop the earlier paused runtime of this thread first"
+            );
+        }
+        // tokio does not tell whether its clock is paused, so compare it with that of the system.
+        let before = tokio::time::Instant::now();
+        let real = std::time::Instant::now();
+        while real.elapsed() < Duration::from_micros(10) {}
+        if before.elapsed().is_zero() {
+            let clock = synod_node::clock::TokioClock::new();
+            PAUSED.set(Some(handle.id()));
+            handle.spawn(lockstep::begin(clock, Duration::from_mins(1)));
+        }
+    }
+}
+
 /// Returns a random seed for jitter.
 pub(crate) fn fresh_seed() -> u64 {
-    RandomState::new().hash_one("seed")
+    lockstep::random()
 }
 
 /// Locks a mutex. No value of this crate is inconsistent after a panic.

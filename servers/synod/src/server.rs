@@ -23,8 +23,8 @@ mod start;
 mod storage;
 pub(crate) mod tasks;
 
-pub(crate) use builder::on_directory;
 pub use builder::{ServerBuilder, advise};
+pub(crate) use builder::{on_directory, until_crash};
 pub use protocol::Protocol;
 pub use reporter::LogLine;
 pub use reporter::event::Event;

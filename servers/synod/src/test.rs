@@ -9,7 +9,7 @@ mod timers;
 
 #[cfg(feature = "test")]
 pub use check::{check, check_durable, check_with};
-pub use cluster::MemoryCluster;
+pub use cluster::{MemoryCluster, block_on};
 pub use network::check_network;
 pub use synod_core::machine::Rng;
 pub use timers::{advance, timers};

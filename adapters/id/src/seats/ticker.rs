@@ -23,6 +23,8 @@ const STARTING: u64 = 1;
 pub(super) fn now() -> UnixTime {
     match READING.load(Relaxed) {
         STOPPED | STARTING => UnixTime::now(),
+        // The cache has the real time.
+        _ if synod_time::lockstep::is_on() => UnixTime::now(),
         millis => UnixTime::from_millis(millis),
     }
 }

@@ -4,10 +4,8 @@ use alloc::boxed::Box;
 use alloc::sync::Arc;
 use core::error::Error;
 use core::fmt;
-use core::hash::BuildHasher;
 use core::mem;
 use core::task::Poll;
-use std::hash::RandomState;
 use std::sync::Mutex;
 
 use super::config::Config;
@@ -29,7 +27,7 @@ impl Retry {
     /// Creates the policy with a random seed, so that the processes of a fleet do not retry in step.
     #[must_use]
     pub fn new(config: Config, clock: impl Clock + 'static) -> Self {
-        let seed = RandomState::new().hash_one(());
+        let seed = synod_time::lockstep::random();
         Self(Arc::new(Shared {
             machine: Mutex::new(RetryMachine::new(config, seed)),
             clock: Box::new(clock),

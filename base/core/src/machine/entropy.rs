@@ -3,9 +3,14 @@
 /// Returns 64 random bits from the operating system. Returns `None` if the operating system fails
 /// to provide any, or on platforms other than `unix` and `windows`.
 ///
-/// Use it for ids that must be unique across nodes, processes and starts, not for secrets.
+/// Use it for ids that must be unique across nodes, processes and starts, not for secrets. In a test
+/// of servers on a paused clock, the bits come from the seed of that test.
 #[must_use]
 pub fn entropy() -> Option<u64> {
+    #[cfg(feature = "std")]
+    if synod_time::lockstep::is_on() {
+        return Some(synod_time::lockstep::random());
+    }
     #[cfg(any(unix, windows))]
     {
         getrandom::u64().ok()

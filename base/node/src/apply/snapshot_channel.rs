@@ -3,10 +3,12 @@
 
 use alloc::sync::Arc;
 use core::sync::atomic::{AtomicBool, Ordering};
-use std::sync::mpsc::{Receiver, Sender, channel};
 
 use bytes::Bytes;
+use futures::StreamExt as _;
+use futures::channel::mpsc::{UnboundedReceiver, UnboundedSender, unbounded};
 use synod_core::{Chunks, StateMachineError};
+use synod_time::lockstep;
 
 /// The most chunks that may wait for the state machine.
 pub(crate) const MAX_CHUNKS: usize = 2;
@@ -29,13 +31,13 @@ impl Superseded {
 
 /// The driver's side of the channel.
 pub(crate) struct ChunkSender {
-    messages: Sender<Message>,
+    messages: UnboundedSender<Message>,
     superseded: Superseded,
 }
 
 /// The state machine's side of the channel.
 pub(crate) struct ChunkReceiver {
-    messages: Receiver<Message>,
+    messages: UnboundedReceiver<Message>,
     on_taken: Box<dyn Fn() + Send>,
     superseded: Superseded,
 }
@@ -44,7 +46,7 @@ pub(crate) struct ChunkReceiver {
 pub(super) fn snapshot_channel(
     on_taken: impl Fn() + Send + 'static,
 ) -> (ChunkSender, ChunkReceiver) {
-    let (sender, receiver) = channel();
+    let (sender, receiver) = unbounded();
     let superseded = Superseded(Arc::new(AtomicBool::new(false)));
     let sender = ChunkSender {
         messages: sender,
@@ -67,13 +69,13 @@ impl ChunkSender {
         } else {
             Message::Chunk(chunk)
         };
-        let _gone = self.messages.send(message);
+        let _gone = self.messages.unbounded_send(message);
     }
 
     /// Ends the restore because a newer snapshot has replaced this one.
     pub(crate) fn supersede(&self) {
         self.superseded.0.store(true, Ordering::Release);
-        let _gone = self.messages.send(Message::Superseded);
+        let _gone = self.messages.unbounded_send(Message::Superseded);
     }
 }
 
@@ -82,24 +84,24 @@ impl ChunkReceiver {
         self.superseded.clone()
     }
 
-    pub(super) fn into_chunks(self) -> Chunks {
+    pub(super) fn into_chunks(mut self) -> Chunks {
         let mut over = false;
         Chunks::new(core::iter::from_fn(move || {
             if over {
                 return None;
             }
-            let message = self.messages.recv();
-            over = !matches!(message, Ok(Message::Chunk(_)));
+            let message = lockstep::wait(self.messages.next());
+            over = !matches!(message, Some(Message::Chunk(_)));
             match message {
-                Ok(Message::Chunk(chunk)) => {
+                Some(Message::Chunk(chunk)) => {
                     (self.on_taken)();
                     Some(Ok(chunk))
                 }
-                Ok(Message::End) => None,
-                Ok(Message::Superseded) => Some(Err(StateMachineError::new(
+                Some(Message::End) => None,
+                Some(Message::Superseded) => Some(Err(StateMachineError::new(
                     "the snapshot was replaced by a newer one",
                 ))),
-                Err(_) => Some(Err(StateMachineError::new("the node has ended"))),
+                None => Some(Err(StateMachineError::new("the node has ended"))),
             }
         }))
     }

@@ -1,15 +1,15 @@
 //! The chunks of a new snapshot, from the frozen state to the driver, which stores them.
 
-use alloc::sync::Arc;
 use core::mem;
 use core::panic::AssertUnwindSafe;
 use core::task::{Context, Poll};
 use std::panic::catch_unwind;
-use std::sync::mpsc::{Receiver, sync_channel};
 
 use bytes::{Bytes, BytesMut};
-use futures::task::AtomicWaker;
+use futures::channel::mpsc::{Receiver, channel};
+use futures::{SinkExt as _, StreamExt as _};
 use synod_core::{Chunks, StateMachineError};
+use synod_time::lockstep;
 
 use super::worker::panic_message;
 use crate::thread::spawn_thread;
@@ -27,7 +27,6 @@ type Chunk = Result<Option<Bytes>, StateMachineError>;
 /// thread.
 pub(crate) struct SnapshotChunks {
     ready: Receiver<Chunk>,
-    driver: Arc<AtomicWaker>,
 }
 
 impl SnapshotChunks {
@@ -37,13 +36,12 @@ impl SnapshotChunks {
         chunks: Chunks,
         size: usize,
     ) -> Result<Self, StateMachineError> {
-        let (sender, ready) = sync_channel(MAX_CHUNKS);
-        let driver = Arc::new(AtomicWaker::new());
-        let waker = Arc::clone(&driver);
-        let push = move |chunk| sender.send(chunk).map(|()| waker.wake()).is_ok();
+        // The sender has one place of its own.
+        let (mut sender, ready) = channel(MAX_CHUNKS - 1);
+        let mut push = move |chunk| lockstep::wait(sender.feed(chunk)).is_ok();
 
         spawn_thread(name, move || {
-            let taken = catch_unwind(AssertUnwindSafe(|| resize(chunks, size, &push)));
+            let taken = catch_unwind(AssertUnwindSafe(|| resize(chunks, size, &mut push)));
             let end = match taken {
                 Ok(Ok(())) => Ok(None),
                 Ok(Err(error)) => Err(error),
@@ -55,13 +53,12 @@ impl SnapshotChunks {
             push(end);
         })
         .map_err(|error| StateMachineError::new(format!("no thread for it: {error}")))?;
-        Ok(Self { ready, driver })
+        Ok(Self { ready })
     }
 
     /// Returns the next chunk; `Ok(None)` after the last one.
-    pub(crate) fn poll(&self, cx: &Context<'_>) -> Poll<Chunk> {
-        self.driver.register(cx.waker());
-        self.ready.try_recv().map_or(Poll::Pending, Poll::Ready)
+    pub(crate) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Chunk> {
+        core::task::ready!(self.ready.poll_next_unpin(cx)).map_or(Poll::Pending, Poll::Ready)
     }
 }
 
@@ -70,7 +67,7 @@ impl SnapshotChunks {
 fn resize(
     chunks: Chunks,
     size: usize,
-    push: &dyn Fn(Chunk) -> bool,
+    push: &mut dyn FnMut(Chunk) -> bool,
 ) -> Result<(), StateMachineError> {
     let mut small = BytesMut::new();
     for chunk in chunks {
@@ -108,7 +105,8 @@ mod tests {
             .iter()
             .map(|n| Ok(Bytes::from(vec![7; *n])))
             .collect();
-        let source = SnapshotChunks::start("test", Chunks::new(chunks.into_iter()), size).unwrap();
+        let mut source =
+            SnapshotChunks::start("test", Chunks::new(chunks.into_iter()), size).unwrap();
         let mut sizes = Vec::new();
         while let Some(chunk) = block_on(core::future::poll_fn(|cx| source.poll(cx))).unwrap() {
             sizes.push(chunk.len());
@@ -128,7 +126,7 @@ mod tests {
     #[test]
     fn a_panic_of_the_application_is_an_error() {
         let chunks = Chunks::new(core::iter::from_fn(|| panic!("no more")));
-        let source = SnapshotChunks::start("test", chunks, 4).unwrap();
+        let mut source = SnapshotChunks::start("test", chunks, 4).unwrap();
         let error = block_on(core::future::poll_fn(|cx| source.poll(cx))).unwrap_err();
         assert_eq!(error.to_string(), "panicked: no more");
     }

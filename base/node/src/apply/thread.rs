@@ -1,12 +1,15 @@
 //! The state machine on a thread of its own.
 
 use alloc::sync::Arc;
+use core::future::poll_fn;
 use core::mem;
+use core::task::{Poll, Waker};
 use core::time::Duration;
-use std::sync::{Condvar, Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Instant;
 
 use synod_core::Instant as NodeInstant;
+use synod_time::lockstep;
 
 use super::results::Results;
 use super::worker::{Done, Job, Worker};
@@ -17,17 +20,14 @@ use crate::thread::spawn_thread;
 #[derive(Default)]
 struct State {
     jobs: Vec<Job>,
-    asleep: bool,
+    /// The thread, while it waits for a job.
+    sleeper: Option<Waker>,
     closed: bool,
     /// Whether the node has failed, so that the remaining jobs are not done.
     abandoned: bool,
 }
 
-#[derive(Default)]
-struct Queue {
-    state: Mutex<State>,
-    filled: Condvar,
-}
+type Queue = Mutex<State>;
 
 /// Entries without a waiting request are passed to the thread in groups of this size.
 const GROUP: usize = 256;
@@ -110,36 +110,34 @@ impl Thread {
         if self.jobs.is_empty() {
             return;
         }
-        let mut state = lock(&self.queue.state);
+        let mut state = lock(&self.queue);
         move_all(&mut self.jobs, &mut state.jobs);
         self.gathered = Gathered::default();
-        self.wake(state);
+        Self::wake(state);
     }
 
     /// Ends the thread after all jobs.
     pub(super) fn close(&mut self) {
         self.flush_all();
-        let mut state = lock(&self.queue.state);
+        let mut state = lock(&self.queue);
         state.closed = true;
-        self.wake(state);
+        Self::wake(state);
     }
 
-    fn wake(&self, mut state: std::sync::MutexGuard<'_, State>) {
-        let asleep = mem::take(&mut state.asleep);
+    fn wake(mut state: std::sync::MutexGuard<'_, State>) {
+        let sleeper = state.sleeper.take();
         drop(state);
-        if asleep {
-            self.queue.filled.notify_one();
-        }
+        sleeper.into_iter().for_each(Waker::wake);
     }
 }
 
 impl Drop for Thread {
     fn drop(&mut self) {
-        let mut state = lock(&self.queue.state);
+        let mut state = lock(&self.queue);
         state.closed = true;
         state.abandoned = true;
         let jobs = mem::take(&mut state.jobs);
-        self.wake(state);
+        Self::wake(state);
         drop(jobs);
     }
 }
@@ -149,25 +147,11 @@ fn work(mut worker: Worker, queue: &Queue, results: &Results) {
     let mut jobs = Vec::new();
     let mut pace = Pace::new();
     let mut answers = Vec::new();
-    loop {
-        {
-            let mut state = lock(&queue.state);
-            while state.jobs.is_empty() && !state.closed {
-                state.asleep = true;
-                state = queue
-                    .filled
-                    .wait(state)
-                    .unwrap_or_else(PoisonError::into_inner);
-            }
-            if state.jobs.is_empty() || state.abandoned {
-                break;
-            }
-            mem::swap(&mut state.jobs, &mut jobs);
-        }
+    while lockstep::wait(take_jobs(queue, &mut jobs)) {
         pace.begin();
         let mut waiting = jobs.drain(..).peekable();
         while let Some(job) = waiting.next() {
-            if worker.has_failed() || lock(&queue.state).abandoned {
+            if worker.has_failed() || lock(queue).abandoned {
                 return;
             }
             match job {
@@ -223,6 +207,19 @@ fn work(mut worker: Worker, queue: &Queue, results: &Results) {
     results.push(Done::Finished);
 }
 
+/// Waits for the next jobs. Returns `false` if the thread must end instead.
+fn take_jobs(queue: &Queue, jobs: &mut Vec<Job>) -> impl Future<Output = bool> {
+    poll_fn(|cx| {
+        let mut state = lock(queue);
+        if state.jobs.is_empty() && !state.closed {
+            state.sleeper = Some(cx.waker().clone());
+            return Poll::Pending;
+        }
+        mem::swap(&mut state.jobs, jobs);
+        Poll::Ready(!jobs.is_empty() && !state.abandoned)
+    })
+}
+
 /// The number of entries that are applied before their results are passed on. A slow state machine
 /// answers entry by entry, and a fast one in batches that justify a wake-up.
 ///
@@ -241,16 +238,16 @@ impl Pace {
     fn new() -> Self {
         Self {
             batch: 1,
-            last: Instant::now(),
+            last: lockstep::now(),
         }
     }
 
     fn begin(&mut self) {
-        self.last = Instant::now();
+        self.last = lockstep::now();
     }
 
     fn after(&mut self) {
-        let now = Instant::now();
+        let now = lockstep::now();
         let took = now - mem::replace(&mut self.last, now);
         if took <= Self::FAST {
             self.batch = (self.batch * 4).min(Self::MOST);

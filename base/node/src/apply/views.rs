@@ -2,25 +2,30 @@
 
 use alloc::sync::Arc;
 use std::io;
-use std::sync::{Mutex, mpsc};
+use std::sync::Mutex;
+
+use futures::StreamExt as _;
+use futures::channel::mpsc;
+use synod_time::lockstep;
 
 use crate::sync::lock;
 use crate::thread::spawn_thread;
 
 /// A thread for each view, and their common queue.
 pub(super) struct Views<Q, V> {
-    pub(super) queue: mpsc::Sender<Q>,
-    waiting: Arc<Mutex<mpsc::Receiver<Q>>>,
+    pub(super) queue: mpsc::UnboundedSender<Q>,
+    /// One idle thread holds the lock, and waits for the next query.
+    waiting: Arc<futures::lock::Mutex<mpsc::UnboundedReceiver<Q>>>,
     /// Each view is locked while it runs a query.
     all: Vec<Arc<Mutex<Option<V>>>>,
 }
 
 impl<Q: Send + 'static, V: Send + 'static> Views<Q, V> {
     pub(super) fn new() -> Self {
-        let (queue, waiting) = mpsc::channel();
+        let (queue, waiting) = mpsc::unbounded();
         Self {
             queue,
-            waiting: Arc::new(Mutex::new(waiting)),
+            waiting: Arc::new(waiting.into()),
             all: Vec::new(),
         }
     }
@@ -36,7 +41,8 @@ impl<Q: Send + 'static, V: Send + 'static> Views<Q, V> {
         self.all.push(Arc::clone(&view));
 
         let waiting = Arc::clone(&self.waiting);
-        let queries = core::iter::from_fn(move || lock(&waiting).recv().ok());
+        let next = move || lockstep::wait(async { waiting.lock().await.next().await });
+        let queries = core::iter::from_fn(next);
         let answers = queries.map_while(move |query| Some(answer(query, lock(&view).as_mut()?)));
         spawn_thread("synod-view", || answers.for_each(report)).map(drop)
     }
@@ -46,8 +52,8 @@ impl<Q: Send + 'static, V: Send + 'static> Views<Q, V> {
 impl<Q, V> Drop for Views<Q, V> {
     fn drop(&mut self) {
         // Close the queue first, because an idle thread holds the lock.
-        self.queue = mpsc::channel().0;
-        lock(&self.waiting).try_iter().for_each(drop);
+        self.queue.close_channel();
+        lockstep::wait(async { self.waiting.lock().await.by_ref().count().await });
         for mut idle in self.all.iter().filter_map(|view| view.try_lock().ok()) {
             *idle = None;
         }

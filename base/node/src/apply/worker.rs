@@ -200,7 +200,7 @@ impl Worker {
     pub(super) fn dispatch(&mut self, job: Job) -> Option<Done> {
         match (job, &self.views) {
             (Job::Query(query), Some(views)) if !self.void => {
-                views.queue.send(query).ok();
+                views.queue.unbounded_send(query).ok();
                 None
             }
             (job, _) => Some(self.run(job)),

@@ -1,12 +1,11 @@
 //! The description of a backup.
 
 use core::fmt;
-use core::hash::BuildHasher as _;
-use std::hash::RandomState;
 use std::time::SystemTime;
 
 use synod_core::machine::labels::Labels;
 use synod_core::{LogIndex, NodeId};
+use synod_time::lockstep;
 
 /// The description of a backup.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -43,7 +42,7 @@ impl BackupInfo {
             node,
             index,
             log_end,
-            created: SystemTime::now(),
+            created: lockstep::system_time(),
             size_bytes: 0,
             cluster: None,
             cluster_key: None,
@@ -66,7 +65,7 @@ pub enum BackupKind {
 
 /// Returns a random number. The keys of the standard hasher come from the operating system.
 pub(super) fn random() -> u64 {
-    RandomState::new().hash_one(SystemTime::now())
+    lockstep::random()
 }
 
 impl BackupInfo {

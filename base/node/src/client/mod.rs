@@ -11,11 +11,10 @@ mod driver;
 mod handle;
 
 use alloc::sync::Arc;
-use core::hash::BuildHasher as _;
-use std::hash::RandomState;
 
 use synod_core::client::{ClientRequest, ClientResponse};
 use synod_core::{Client, Clock, NodeId};
+use synod_time::lockstep;
 
 pub use driver::ClientDriver;
 #[doc(hidden)]
@@ -216,8 +215,7 @@ pub fn connect_within<T: ClientTransport, C: Clock>(
         }),
         status: StatusWatch::new(),
     });
-    // `RandomState` takes its keys from the operating system.
-    let machine = machine.with_entropy(RandomState::new().hash_one("client"));
+    let machine = machine.with_entropy(lockstep::random());
     let handle = ClientHandle::new(Arc::clone(&shared));
     (ClientDriver::new(machine, transport, clock, shared), handle)
 }

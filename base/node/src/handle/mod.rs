@@ -392,6 +392,14 @@ pub async fn compact_retained(node: &Handle) -> Option<()> {
         .await
 }
 
+/// Lets a follower apply each entry at once while the result exists, instead of gathering entries
+/// for some ms. For the watches of `synod`.
+#[doc(hidden)]
+#[must_use]
+pub fn apply_at_once(node: &Handle) -> impl Send + Sync {
+    node.shared.status.watch()
+}
+
 impl Shared {
     /// Makes the driver publish to `watch`, and returns the value.
     async fn present<T: PartialEq + Clone>(&self, watch: &StatusWatch<T>) -> Result<T, Stopped> {

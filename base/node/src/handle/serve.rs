@@ -3,12 +3,13 @@
 use core::future::poll_fn;
 use core::pin::Pin;
 use core::task::{Poll, ready};
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::UNIX_EPOCH;
 
 use bytes::BytesMut;
 use synod_core::client::{ClientAnswer, ClientCall, ClientRequest, ClientResponse, RequestId};
 use synod_core::session::{ClientId, SessionCommand, SessionResponse};
 use synod_core::{Decode, Encode, LogIndex, ReadLevel, Refusal};
+use synod_time::lockstep;
 
 use super::request::{ProposeResult, Request};
 use super::{Handle, Proposal, ProposeError, ProposeResponse, ReadError, ReadResponse, Reading};
@@ -59,7 +60,7 @@ impl Handle {
     /// since this node has applied it.
     #[must_use]
     pub fn session_time(&self) -> u64 {
-        let since = SystemTime::now().duration_since(UNIX_EPOCH);
+        let since = lockstep::system_time().duration_since(UNIX_EPOCH);
         let ms = since.map_or(0, |since| {
             u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
         });

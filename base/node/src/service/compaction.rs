@@ -87,7 +87,7 @@ impl<L: ReplicatedLog> Service<'_, L> {
 
     /// Starts a snapshot if one is due, and continues the one under way. Returns whether there was
     /// progress.
-    pub(super) fn poll_snapshots(&mut self, cx: &Context<'_>, log: &L, now: Instant) -> bool {
+    pub(super) fn poll_snapshots(&mut self, cx: &mut Context<'_>, log: &L, now: Instant) -> bool {
         let is_needed = self.needed_by_peer(now).is_some();
         let may_begin = self.snapshots.may_begin(self.applied);
         let reason = may_begin

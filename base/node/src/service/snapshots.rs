@@ -132,7 +132,7 @@ impl Snapshots {
 
     /// Takes the chunks that are ready, as far as the next write has room. Unless a request waits,
     /// the snapshot does not replace the last one while a peer `needs_last`.
-    pub(super) fn poll(&mut self, cx: &Context<'_>, needs_last: bool) -> Option<Ended> {
+    pub(super) fn poll(&mut self, cx: &mut Context<'_>, needs_last: bool) -> Option<Ended> {
         let Phase::Storing(storing) = &mut self.phase else {
             return None;
         };
@@ -270,7 +270,7 @@ impl Storing {
     }
 
     /// Gathers chunks until they exceed `limit` bytes.
-    fn poll(&mut self, cx: &Context<'_>, limit: u128) -> Option<StateMachineError> {
+    fn poll(&mut self, cx: &mut Context<'_>, limit: u128) -> Option<StateMachineError> {
         while !self.has_all_chunks && u128::from(self.meta.size - self.staged) <= limit {
             match self.chunks.poll(cx) {
                 Poll::Pending => break,
@@ -347,7 +347,7 @@ mod tests {
             let end = std::time::Instant::now() + Duration::from_secs(30);
             while matches!(&snapshots.phase, Phase::Storing(it) if it.next.len() < expected) {
                 assert!(std::time::Instant::now() < end, "too few chunks");
-                snapshots.poll(&Context::from_waker(core::task::Waker::noop()), false);
+                snapshots.poll(&mut Context::from_waker(core::task::Waker::noop()), false);
                 std::thread::yield_now();
             }
             assert_eq!(snapshots.progress(), Some(0), "no chunk is written yet");

@@ -2,11 +2,9 @@
 
 use alloc::sync::Arc;
 use core::future::poll_fn;
-use core::hash::BuildHasher;
 use core::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use core::task::Poll;
 use core::time::Duration;
-use std::hash::RandomState;
 use std::io;
 use std::sync::Mutex;
 
@@ -14,6 +12,7 @@ use futures::future::BoxFuture;
 use futures::task::AtomicWaker;
 use synod_core::machine::{ClusterKey, LinkId};
 use synod_core::{Clock, Instant, NodeId};
+use synod_time::lockstep;
 
 use super::event::Counters;
 use super::hello::NEWEST;
@@ -71,7 +70,7 @@ impl Shared {
             names: Names::default(),
             started: clock.now(),
             // The keys of the standard hasher are random numbers of the operating system.
-            boot: RandomState::new().hash_one(config.node),
+            boot: lockstep::random(),
             table: Mutex::new(table),
             handshakes: PendingHandshakes::default(),
             stats: Counters::default(),

@@ -8,11 +8,11 @@ use std::path::Path;
 use std::sync::Mutex;
 
 use bytes::Bytes;
-use futures::executor::block_on;
 use synod_core::io::StorageError;
 use synod_core::machine::LogProtocol;
 use synod_core::replicated_log::{Entries, LogLoad, LogLoaded, Restored};
 use synod_core::{LogIndex, LogStorage};
+use synod_time::lockstep;
 
 use super::config::WalConfig;
 use super::directory::{Directory, DirectoryLock};
@@ -229,9 +229,9 @@ impl Inspection {
 fn wait_for<T: Send + 'static>(
     call: impl Future<Output = Result<T, StorageError>> + Send + 'static,
 ) -> Result<T, StorageError> {
-    let thread = spawn_thread("synod-inspect", || block_on(call));
+    let thread = spawn_thread("synod-inspect", || lockstep::wait(call));
     let thread = thread.map_err(|error| StorageError::Failed(error.to_string()))?;
-    thread.join().unwrap_or_else(|panic| resume_unwind(panic))
+    lockstep::join(thread).unwrap_or_else(|panic| resume_unwind(panic))
 }
 
 /// Returns the error for a load without its answer. A recovery would take that for the end.

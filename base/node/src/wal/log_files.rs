@@ -6,6 +6,7 @@ use std::io;
 
 use bytes::BytesMut;
 use synod_core::io::StorageError;
+use synod_time::lockstep;
 
 use super::directory::{Directory, DirectoryLock, File};
 use super::presence::Presence;
@@ -190,6 +191,11 @@ impl LogFile {
 
     pub(super) fn sync(&self) -> Result<(), StorageError> {
         Counters::add(&self.counters.syncs, 1);
+        // On a paused clock, no crash could otherwise come between a write and its sync, and a loop
+        // of writes would stop the time.
+        if lockstep::is_on() {
+            lockstep::sleep(core::time::Duration::from_millis(1));
+        }
         self.file.sync_data().map_err(|e| self.failed("sync", &e))
     }
 

@@ -7,8 +7,10 @@
 use alloc::sync::Arc;
 use core::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use core::time::Duration;
+use std::io;
 use std::sync::Mutex;
-use std::{io, thread};
+
+use synod_time::lockstep;
 
 use super::directory::File;
 use super::format::{FileName, Seq, WATERMARK};
@@ -50,7 +52,7 @@ impl Presence {
             if self.is_closed.load(Relaxed) {
                 return Err(io::ErrorKind::NotFound.into());
             }
-            thread::sleep(PAUSE);
+            lockstep::sleep(PAUSE);
         }
         Ok(())
     }

@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use synod_core::GroupId;
 use synod_core::io::StorageError;
+use synod_time::lockstep;
 
 use super::format::{FileName, Seq};
 use super::log_files::LogDirectory;
@@ -40,7 +41,7 @@ impl Scrub {
         Self {
             left: Vec::new(),
             offset: 0,
-            due: Instant::now() + REST,
+            due: lockstep::now() + REST,
         }
     }
 
@@ -51,7 +52,7 @@ impl Scrub {
         group: GroupId,
         shared: &Mutex<Shared>,
     ) -> Result<(), StorageError> {
-        let began = Instant::now();
+        let began = lockstep::now();
         self.due = began + REST;
         let files = Shared::lock(shared)?.files();
         if self.left.is_empty() {
@@ -73,7 +74,7 @@ impl Scrub {
             self.left.pop();
         }
         let pause = if self.left.is_empty() { REST } else { PAUSE };
-        self.due = Instant::now() + pause.max(SHARE * began.elapsed());
+        self.due = lockstep::now() + pause.max(SHARE * lockstep::since(began));
 
         // The writer may have deleted the file meanwhile, and a lack of descriptors proves nothing.
         let is_needed = Shared::lock(shared)?.files().contains(&name);

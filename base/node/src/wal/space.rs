@@ -7,6 +7,7 @@ use std::sync::Mutex;
 use std::time::Instant;
 
 use synod_core::io::StorageSpace;
+use synod_time::lockstep;
 
 use super::directory::Directory;
 use super::engine::Engine;
@@ -45,9 +46,9 @@ impl Meter {
         let mut meter = Self {
             space: Arc::default(),
             due_bytes: 0,
-            due: Instant::now(),
+            due: lockstep::now(),
             health: Health::default(),
-            inspection: Instant::now() + INTERVAL,
+            inspection: lockstep::now() + INTERVAL,
         };
         meter.health.note_cut(engine);
         // In this order, or the opening would wait forever for a directory that has just gone.
@@ -58,7 +59,7 @@ impl Meter {
 
     /// Inspects the directory, if that is due.
     pub(super) fn inspect(&mut self, engine: &mut Engine) {
-        let now = Instant::now();
+        let now = lockstep::now();
         // Other programs cannot change a directory that is on no disk.
         if now >= self.inspection && lock(&self.space).is_some() {
             self.inspection = now + INTERVAL;
@@ -70,7 +71,7 @@ impl Meter {
 
     /// Adjusts the reserve and measures the space, if enough bytes or time have passed.
     pub(super) fn poll(&mut self, engine: &mut Engine) {
-        if engine.stats().bytes < self.due_bytes && Instant::now() < self.due {
+        if engine.stats().bytes < self.due_bytes && lockstep::now() < self.due {
             return;
         }
         // The log works without its reserve.
@@ -85,7 +86,7 @@ impl Meter {
     /// Waits while the directory is gone, so that no other directory gets a reserve.
     pub(super) fn measure(&mut self, engine: &mut Engine) -> Option<StorageSpace> {
         engine.dir.presence.wait().ok()?;
-        self.due = Instant::now() + INTERVAL;
+        self.due = lockstep::now() + INTERVAL;
         self.due_bytes = u64::MAX;
         let shared = Shared::lock(&engine.shared).ok()?;
         let snapshot_bytes = shared.catalog.snapshot.as_ref().map(|(_, meta)| meta.size);

@@ -4,15 +4,16 @@ use alloc::sync::Arc;
 use core::sync::atomic::Ordering::Relaxed;
 use std::path::Path;
 use std::sync::Mutex;
-use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
-use std::thread::{self, JoinHandle};
-use std::time::Instant;
+use std::thread::JoinHandle;
 
+use futures::channel::mpsc::{self, UnboundedReceiver as Receiver, UnboundedSender as Sender};
 use futures::channel::oneshot;
+use futures::{FutureExt as _, StreamExt as _};
 use synod_core::io::{StorageDamage, StorageError, StorageSpace};
 use synod_core::machine::Batch;
 use synod_core::replicated_log::{LogLoad, LogLoaded, LogRecord, Restored};
 use synod_core::{GroupId, Storage};
+use synod_time::lockstep;
 
 use super::config::WalConfig;
 use super::directory::Directory;
@@ -100,17 +101,15 @@ impl Wal {
         let space = Arc::clone(&meter.space);
         let place = engine.place();
         let reader = engine.reader();
-        let (writes, write_queue) = mpsc::channel();
-        let (reads, read_queue) = mpsc::channel();
+        let (writes, write_queue) = mpsc::unbounded();
+        let (reads, read_queue) = mpsc::unbounded();
         let (readers, group) = (reader.clone(), engine.owner.group);
         let (health, findings) = (meter.health.clone(), meter.health.clone());
         let joins = [
-            thread::Builder::new()
-                .name("wal-write".into())
-                .spawn(move || write_loop(engine, meter, &write_queue)),
-            thread::Builder::new()
-                .name("wal-read".into())
-                .spawn(move || read_loop(&readers, group, &findings, &read_queue)),
+            lockstep::spawn("wal-write", move || write_loop(engine, meter, write_queue)),
+            lockstep::spawn("wal-read", move || {
+                read_loop(&readers, group, &findings, read_queue)
+            }),
         ];
         let joins = joins.into_iter().collect::<Result<Vec<_>, _>>();
         let joins = joins.map_err(|error| StorageError::Io {
@@ -190,7 +189,7 @@ impl Storage for Wal {
 /// Sends a job to a thread. If the thread has ended, the job is dropped, which its caller notices.
 fn send<T>(queue: Option<&Sender<T>>, job: T) {
     if let Some(queue) = queue {
-        let _ = queue.send(job);
+        let _ = queue.unbounded_send(job);
     }
 }
 
@@ -213,19 +212,19 @@ const WRITES_BYTES: usize = 64 << 20;
 /// The most batches that wait to be written, and the most reads that wait.
 const JOBS: usize = 1024;
 
-fn write_loop(mut engine: Engine, mut meter: Meter, queue: &Receiver<Write>) {
+fn write_loop(mut engine: Engine, mut meter: Meter, mut queue: Receiver<Write>) {
     let mut waiting: Vec<Done<()>> = Vec::new();
     let mut batches = Vec::new();
     loop {
-        let first = match queue.recv_timeout(INTERVAL) {
-            Ok(first) => first,
-            Err(RecvTimeoutError::Timeout) => {
+        let first = match lockstep::wait_for(INTERVAL, queue.next()) {
+            Some(Some(first)) => first,
+            None => {
                 meter.poll(&mut engine);
                 meter.inspect(&mut engine);
                 engine.deleted.close();
                 continue;
             }
-            Err(RecvTimeoutError::Disconnected) => return,
+            Some(None) => return,
         };
         let mut bytes = 0;
         let mut next = Some(first);
@@ -239,7 +238,7 @@ fn write_loop(mut engine: Engine, mut meter: Meter, queue: &Receiver<Write>) {
             batches.push(records);
             waiting.push(done);
             next = match batches.len() < TOGETHER && bytes < TOGETHER_BYTES {
-                true => queue.try_recv().ok(),
+                true => queue.next().now_or_never().flatten(),
                 false => None,
             };
         }
@@ -290,19 +289,25 @@ const fn is_activation(record: &LogRecord) -> bool {
     matches!(record, LogRecord::Activate { .. })
 }
 
-fn read_loop(reader: &Reader, group: GroupId, health: &Health, queue: &Receiver<(Permit, Read)>) {
+fn read_loop(
+    reader: &Reader,
+    group: GroupId,
+    health: &Health,
+    mut queue: Receiver<(Permit, Read)>,
+) {
     let mut scrub = Scrub::new();
     loop {
-        let Some(pause) = scrub.due.checked_duration_since(Instant::now()) else {
+        let pause = scrub.due - lockstep::now();
+        if pause.is_zero() {
             if let Err(error) = scrub.step(&reader.dir, group, &reader.shared) {
                 health.note_error(&error);
             }
             continue;
-        };
-        let (_permit, job) = match queue.recv_timeout(pause) {
-            Ok(job) => job,
-            Err(RecvTimeoutError::Timeout) => continue,
-            Err(RecvTimeoutError::Disconnected) => return,
+        }
+        let (_permit, job) = match lockstep::wait_for(pause, queue.next()) {
+            Some(Some(job)) => job,
+            None => continue,
+            Some(None) => return,
         };
         match job {
             // The caller has dropped its future.
@@ -332,7 +337,7 @@ impl Drop for Threads {
         self.reads = None;
         for thread in self.joins.drain(..) {
             // The callers already got an error if the thread has panicked.
-            let _ = thread.join();
+            let _ = lockstep::join(thread);
         }
     }
 }

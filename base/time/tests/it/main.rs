@@ -1,5 +1,7 @@
 //! The time-out and the back-off.
 
+mod lockstep;
+
 use std::future::{pending, ready};
 use std::time::Duration;
 

@@ -3,12 +3,14 @@
 use std::cmp::Reverse;
 use std::io::{self, Read};
 use std::path::PathBuf;
-use std::sync::mpsc::{Receiver, sync_channel};
 use std::time::Duration;
 
 use bytes::{Buf as _, Bytes};
+use futures::channel::mpsc::{Receiver, channel};
+use futures::{SinkExt as _, StreamExt as _};
 use synod_core::{Clock as _, NodeId, ReadLevel};
 use synod_node::backup::{self, BackupInfo};
+use synod_time::lockstep;
 
 use super::AdminError;
 use super::leader::SURVEY;
@@ -29,7 +31,7 @@ pub(super) async fn save(
 ) -> Result<BackupInfo, AdminError> {
     let runtime = &nodes.dialler.runtime;
     let (node, mut connection, rest) = begin(nodes, level).await?;
-    let (queue, chunks) = sync_channel(QUEUE);
+    let (mut queue, chunks) = channel(QUEUE);
     let download = Download { rest, chunks };
     let name = name(nodes);
     let protocol = match nodes.ask(node, Operation::Details, SURVEY).await {
@@ -53,8 +55,7 @@ pub(super) async fn save(
                 Response::Done(_) => return Ok(()),
                 other => return Err(AdminError::refused(node, other)),
             };
-            let queue = queue.clone();
-            if runtime.unblock(move || queue.send(chunk)).await.is_err() {
+            if queue.feed(chunk).await.is_err() {
                 // The file has failed.
                 return Ok(());
             }
@@ -141,7 +142,7 @@ struct Download {
 impl Read for Download {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         if self.rest.is_empty() {
-            self.rest = self.chunks.recv().unwrap_or_default();
+            self.rest = lockstep::wait(self.chunks.next()).unwrap_or_default();
         }
         (&mut self.rest).reader().read(buffer)
     }

@@ -1,12 +1,13 @@
 //! The limit on the connections of clients.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
 use futures::channel::mpsc::{UnboundedReceiver, UnboundedSender, unbounded};
 use futures::future::{AbortHandle, abortable};
 use futures::{FutureExt as _, StreamExt as _};
+use synod_time::lockstep;
 
 use super::budget::CONNECTION;
 use crate::runtime::lock;
@@ -37,7 +38,7 @@ pub(super) struct Activity {
 impl Activity {
     /// Records whether requests are under way.
     pub(super) fn set_busy(&self, is_busy: bool) {
-        *lock(&self.idle_since) = (!is_busy).then(Instant::now);
+        *lock(&self.idle_since) = (!is_busy).then(lockstep::now);
     }
 }
 
@@ -52,7 +53,7 @@ impl Drop for Activity {
 pub(super) struct Connections {
     limit: usize,
     added: u64,
-    open: HashMap<u64, (AbortHandle, IdleSince)>,
+    open: BTreeMap<u64, (AbortHandle, IdleSince)>,
     end: UnboundedSender<u64>,
     ended: UnboundedReceiver<u64>,
 }
@@ -63,7 +64,7 @@ impl Connections {
         Self {
             limit,
             added: 0,
-            open: HashMap::new(),
+            open: BTreeMap::new(),
             end,
             ended,
         }
@@ -97,7 +98,7 @@ impl Connections {
         serve: S,
     ) -> impl Future<Output = ()> + use<F, S> {
         self.added += 1;
-        let since = Arc::new(Mutex::new(Some(Instant::now())));
+        let since = Arc::new(Mutex::new(Some(lockstep::now())));
         let (task, abort) = abortable(serve(Activity {
             id: self.added,
             idle_since: Arc::clone(&since),

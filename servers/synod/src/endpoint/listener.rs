@@ -5,7 +5,7 @@ use std::future::poll_fn;
 use std::io;
 use std::sync::{Arc, Mutex};
 use std::task::{Poll, ready};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::FutureExt as _;
 use futures::future::FusedFuture as _;
@@ -13,6 +13,7 @@ use synod_core::Clock as _;
 use synod_core::client::ClientAnswer;
 use synod_monitor::Task;
 use synod_node::stream::{BoxStream, Network};
+use synod_time::lockstep;
 
 use super::Endpoint;
 use super::budget::{Account, Budgets};
@@ -116,7 +117,7 @@ async fn serve(stream: BoxStream, port: &Port, activity: &Activity) -> io::Resul
     let mut aging = max_age.map(|age| endpoint.runtime.sleep(age - age / 16).boxed().fuse());
     let backup = poll_fn(|cx| {
         ready!(usage.poll_hold(cx, account.held(&framed)))?;
-        let now = Instant::now();
+        let now = lockstep::now();
         let is_saturated = lock(&endpoint.gate.engine.queries).is_saturated();
         let is_frozen = endpoint.gate.engine.redirects();
         let redirects = |call: &Call| {

@@ -9,6 +9,7 @@ use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
 use synod_core::client::ClientAnswer;
+use synod_time::lockstep;
 
 use super::Endpoint;
 use super::answered::{Answered, Work};
@@ -126,7 +127,7 @@ impl<'a, F: Future<Output = Answered<'a>>> OpenCalls<'a, F> {
         self.watched -= usize::from(watched_since.is_some());
         for (parts, rest) in (1..=open.len()).rev().zip(open) {
             let watched = rest.call.filter(|it| self.watches(it));
-            let arrived = watched_since.unwrap_or_else(Instant::now);
+            let arrived = watched_since.unwrap_or_else(lockstep::now);
             let ticket = ticket.split_off(parts, rest.result_bytes);
             self.begin(rest.work, watched, ticket, arrived);
         }
@@ -194,7 +195,7 @@ impl<'a, F: Future<Output = Answered<'a>>> OpenCalls<'a, F> {
             let leaves = || redirects_for_queries(endpoint, &read.call) || read.is_stuck(endpoint);
             if is_saturated && !read.has_begun && leaves() {
                 read.leave();
-            } else if is_saturated || runs && read.arrived.elapsed() >= SLOW_QUERY {
+            } else if is_saturated || runs && lockstep::since(read.arrived) >= SLOW_QUERY {
                 let mut sign = read.call.response(ClientAnswer::Busy);
                 sign.id = KeepAlive::id(sign.id);
                 send(Response::Call(sign));
@@ -227,7 +228,7 @@ impl OpenCall {
         let nodes = lock(&endpoint.gate.lifecycle).contacts.roster().len();
         let last_end = lock(&endpoint.gate.engine.queries).last_slow;
         let has_moved = last_end.is_some_and(|end| end >= self.arrived);
-        nodes > 1 && !has_moved && self.arrived.elapsed() >= LONGEST_WAIT
+        nodes > 1 && !has_moved && lockstep::since(self.arrived) >= LONGEST_WAIT
     }
 }
 

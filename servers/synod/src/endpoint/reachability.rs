@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use synod_core::NodeId;
 use synod_core::machine::LinkId;
 use synod_node::stream::{HandshakeError, Refusal, TransportEvent};
+use synod_time::lockstep;
 
 use crate::cause::{Cause, Wording};
 use crate::runtime::lock;
@@ -64,14 +65,14 @@ impl Reachability {
             Up { peer, link, .. } => self.update(*peer, |it| it.link = it.link.max(Some(*link))),
             Down { peer, link, why } => {
                 self.update(*peer, |it| it.link = it.link.filter(|now| now != link));
-                self.update(*peer, |it| it.closed = Some(Instant::now()));
+                self.update(*peer, |it| it.closed = Some(lockstep::now()));
                 self.failed(*peer, Cause::Other(why.to_string()));
             }
             Refused {
                 peer,
                 why: Refusal::Duplicate(_),
                 ..
-            } => self.update(*peer, |it| it.duplicated = Some(Instant::now())),
+            } => self.update(*peer, |it| it.duplicated = Some(lockstep::now())),
             Refused { peer, why, .. }
             | RefusedBy {
                 peer: Some(peer),
@@ -92,7 +93,7 @@ impl Reachability {
         let nodes = lock(&self.nodes);
         nodes
             .iter()
-            .find_map(|(node, it)| (it.duplicated?.elapsed() < DUPLICATE).then_some(*node))
+            .find_map(|(node, it)| (lockstep::since(it.duplicated?) < DUPLICATE).then_some(*node))
     }
 
     pub(super) fn has_link(&self, node: NodeId) -> bool {
@@ -105,7 +106,7 @@ impl Reachability {
     pub(super) fn since_last_loss(&self) -> Option<Duration> {
         let nodes = lock(&self.nodes);
         let lost = nodes.values().filter(|it| it.link.is_none());
-        Some(lost.filter_map(|it| it.closed).max()?.elapsed())
+        lost.filter_map(|it| it.closed).max().map(lockstep::since)
     }
 
     /// Returns advice for a request without an answer.

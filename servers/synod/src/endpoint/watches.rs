@@ -4,12 +4,12 @@ use std::pin::pin;
 use std::sync::Mutex;
 use std::time::Duration;
 
+use futures::StreamExt as _;
 use futures::channel::mpsc::UnboundedReceiver;
 use futures::future::{join, join_all, select};
-use futures::{FutureExt as _, StreamExt as _};
 use synod_core::client::ClientAnswer;
 use synod_core::{Clock as _, Instant, LogIndex, ReadLevel, SessionToken};
-use synod_node::ReadResponse;
+use synod_node::{ReadResponse, apply_at_once};
 use synod_time::timeout;
 
 use super::Endpoint;
@@ -105,10 +105,7 @@ pub(crate) async fn evaluate_watches(endpoint: &Endpoint) {
             .await
             .is_some()
         {
-            // A follower gathers its entries for some ms, unless a task waits for its status.
-            // One poll registers that wait, and no status then wakes this task.
-            let mut wait = pin!(endpoint.node.wait_for_status(|_| false, LONG_POLL));
-            _ = wait.as_mut().now_or_never();
+            let _at_once = apply_at_once(&endpoint.node);
             endpoint.runtime.sleep(LONG_POLL).await;
             engine.watch(|it| it.sweep(endpoint.runtime.now()));
         }
@@ -142,7 +139,7 @@ async fn serve(endpoint: &Endpoint, lane: Lane, queue: UnboundedReceiver<Due>) {
 async fn evaluate(endpoint: &Endpoint, id: u64) -> Option<Duration> {
     let (engine, runtime) = (&endpoint.gate.engine, &endpoint.runtime);
     let isolations = Some(engine.isolations());
-    let (query, base) = engine.watches().begin(id, runtime.now())?;
+    let (query, base) = engine.watches().begin(id)?;
     let level = ReadLevel::Session(SessionToken(base));
     let answer = endpoint.node.read(query, level).await.ok();
     let answer = answer.filter(|_| !endpoint.needs_review(isolations));

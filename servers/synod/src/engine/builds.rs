@@ -8,7 +8,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
 use synod_core::{Encode as _, LogIndex};
 
-use super::{News, Options, Records, Shared};
+use super::options::Options;
+use super::records::Records;
 use crate::api::TypeCheck;
 
 const KEY: &[u8] = b"y";
@@ -48,18 +49,20 @@ impl Listing {
             true => TypeCheck::Listed,
         }
     }
-}
 
-/// Lists the builds of the members, unless one of them still runs a listed build. Several remain
-/// after a rollout if the hosts have different processors.
-pub(super) fn list(shared: &Shared, options: &Options, index: LogIndex, builds: Vec<String>) {
-    let (_, listed): List = shared.lock().records.get(KEY).unwrap_or_default();
-    if listed.is_empty() {
-        shared.tell(News::Types(index));
-    }
-    if !builds.iter().any(|it| listed.contains(it)) {
-        let records = &mut shared.lock().records;
-        records.set(KEY.into(), Some((index, builds).to_bytes()));
-        shared.listing.update(records, options);
+    /// Lists the builds of the members, unless one of them still runs a listed build. Several remain
+    /// after a rollout if the hosts have different processors. Returns whether this is the first list.
+    pub(super) fn list(
+        &self,
+        records: &mut Records,
+        options: &Options,
+        (index, builds): List,
+    ) -> bool {
+        let (_, listed): List = records.get(KEY).unwrap_or_default();
+        if !builds.iter().any(|it| listed.contains(it)) {
+            records.set(KEY.into(), Some((index, builds).to_bytes()));
+            self.update(records, options);
+        }
+        listed.is_empty()
     }
 }

@@ -3,11 +3,12 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::mpsc::Receiver;
-use std::time::Instant;
 
 use bytes::{Bytes, BytesMut};
+use futures::StreamExt as _;
+use futures::channel::mpsc::Receiver;
 use synod_core::{Chunks, Encode as _, LogIndex, NodeId, StateMachine, StateMachineError};
+use synod_time::lockstep;
 use xxhash_rust::xxh3::Xxh3;
 
 use super::control::Transfer;
@@ -82,7 +83,7 @@ impl Engine {
         }
         // A database is frozen between two transactions.
         self.commit(index)?;
-        let began = Instant::now();
+        let began = lockstep::now();
         let chunks = contained(|| match transfer {
             Some(_) => Ok(self.snapshot()?),
             None => self.comparable(),
@@ -90,7 +91,7 @@ impl Engine {
         self.report_depth(&chunks);
         let frozen = Frozen {
             chunks,
-            took: began.elapsed(),
+            took: lockstep::since(began),
             transfer,
         };
         self.shared
@@ -219,6 +220,11 @@ impl Engine {
         }
         let outcome = if self.receive(parts)? {
             self.commit(index)?;
+            // No log repeats a repair. An operator who rebuilds one database after the other could
+            // otherwise lose all of them in one power cut.
+            if self.shared.database.has_syncer() {
+                self.shared.database.sync()?;
+            }
             Some(index)
         } else {
             None
@@ -229,15 +235,15 @@ impl Engine {
     }
 
     /// Restores the snapshot in `parts`, and returns whether all of it has arrived. This blocks.
-    fn receive(&mut self, parts: Receiver<Part>) -> durable::Result<bool> {
-        let next = move || parts.recv_timeout(CHUNK_TIMEOUT).ok().flatten();
+    fn receive(&mut self, mut parts: Receiver<Part>) -> durable::Result<bool> {
+        let mut next = move || lockstep::wait_for(CHUNK_TIMEOUT, parts.next())??;
         let Some(first) = next() else {
             return Ok(false);
         };
         let is_cut = Arc::new(AtomicBool::new(false));
         let cut = Arc::clone(&is_cut);
         let rest = std::iter::from_fn(move || {
-            let part = (!cut.load(Relaxed)).then(&next).flatten();
+            let part = (!cut.load(Relaxed)).then(&mut next).flatten();
             cut.store(part.is_none(), Relaxed);
             let part = part.ok_or_else(|| StateMachineError::new("the donor has failed"));
             Some(part).filter(|part| !part.as_ref().is_ok_and(Bytes::is_empty))

@@ -4,9 +4,11 @@
 //! [markers](synod_node::Database). The database is then the node's only copy of the state. Its
 //! records have a format that earlier releases refuse, because those would send a marker to a peer.
 
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, OnceLock};
 use std::time::Duration;
+
+use synod_time::lockstep;
 
 use super::panics::contained;
 use crate::durable::{Result, Syncer};
@@ -24,30 +26,65 @@ pub(crate) struct Database {
     /// The size of the state, by its last snapshot or sync.
     pub(super) bytes: AtomicU64,
     /// The engine drops it, on a thread that may block.
-    pub(super) syncer: Mutex<Option<Syncer>>,
-    has_syncer: AtomicBool,
-    /// Whether the next commit, and whether the last one, stores the format for markers.
-    pub(super) needs_format: AtomicBool,
-    pub(super) has_format: AtomicBool,
+    syncer: futures::lock::Mutex<Option<Syncer>>,
+    state: Mutex<State>,
     /// The error of a sync. A later sync could succeed although data is lost.
     failure: OnceLock<String>,
+}
+
+/// The role of the database.
+#[derive(Clone, Copy, Default)]
+struct State {
+    markers: Markers,
     /// Whether the database is behind the marker, so that only a peer has the state.
-    is_lost: AtomicBool,
+    is_lost: bool,
+}
+
+/// The way of a database into the format for markers, and out of it.
+///
+/// ```text
+/// with a syncer:   Entering --commit--> On
+/// without one:     Leaving --a whole snapshot--> Covered --commit--> Off
+/// ```
+#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
+pub(crate) enum Markers {
+    #[default]
+    Off,
+    /// Earlier releases can still open the database, so the node takes no marker yet.
+    Entering,
+    On,
+    /// The snapshot may be a marker of an earlier start.
+    Leaving,
+    Covered,
+}
+
+impl Markers {
+    /// Returns whether the next commit stores the format that keeps earlier releases out.
+    pub(super) const fn needs_format(self) -> bool {
+        matches!(self, Self::Entering | Self::On | Self::Leaving)
+    }
 }
 
 impl Database {
     /// Takes the syncer of the application. `has_format` tells whether the node may have a marker.
     pub(super) fn open(&self, syncer: Option<Syncer>, has_format: bool) -> Result<()> {
-        let has_syncer = syncer.is_some();
-        *lock(&self.syncer) = syncer;
-        self.has_syncer.store(has_syncer, Relaxed);
-        self.has_format.store(has_format, Relaxed);
-        self.needs_format.store(has_syncer || has_format, Relaxed);
+        lock(&self.state).markers = match (&syncer, has_format) {
+            (None, false) => Markers::Off,
+            (Some(_), false) => Markers::Entering,
+            (Some(_), true) => Markers::On,
+            (None, true) => Markers::Leaving,
+        };
+        *lockstep::wait(self.syncer.lock()) = syncer;
         // A marker does not tell the size.
-        if has_syncer && has_format {
+        if self.markers() == Markers::On {
             self.sync()?;
         }
         Ok(())
+    }
+
+    /// Drops the syncer, after a sync under way. This blocks.
+    pub(super) fn close(&self) {
+        *lockstep::wait(self.syncer.lock()) = None;
     }
 
     /// Returns whether the state takes long to read.
@@ -55,31 +92,40 @@ impl Database {
         self.bytes.load(Relaxed) > LARGE_BYTES
     }
 
+    pub(crate) fn markers(&self) -> Markers {
+        lock(&self.state).markers
+    }
+
     pub(crate) fn has_syncer(&self) -> bool {
-        self.has_syncer.load(Relaxed)
+        matches!(self.markers(), Markers::Entering | Markers::On)
     }
 
     pub(crate) fn is_lost(&self) -> bool {
-        self.is_lost.load(Relaxed)
+        lock(&self.state).is_lost
     }
 
     pub(crate) fn note_loss(&self) {
-        self.is_lost.store(true, Relaxed);
-    }
-
-    /// Returns whether the database keeps earlier releases out.
-    pub(crate) fn has_format(&self) -> bool {
-        self.has_format.load(Relaxed)
+        lock(&self.state).is_lost = true;
     }
 
     /// Lets the next commit store the usual format. The node must have a whole snapshot.
-    pub(crate) fn drop_format(&self) {
-        self.needs_format.store(false, Relaxed);
+    pub(crate) fn become_covered(&self) {
+        let before = std::mem::replace(&mut lock(&self.state).markers, Markers::Covered);
+        assert_eq!(before, Markers::Leaving, "a syncer needs the format");
+    }
+
+    /// Takes note of a commit that has begun in the state `before`.
+    pub(super) fn on_commit(&self, before: Markers) {
+        match before {
+            Markers::Entering => lock(&self.state).markers = Markers::On,
+            Markers::Covered => lock(&self.state).markers = Markers::Off,
+            Markers::Off | Markers::On | Markers::Leaving => {}
+        }
     }
 
     /// Takes note that a snapshot or a repair has replaced the state.
     pub(super) fn on_restored(&self) {
-        self.is_lost.store(false, Relaxed);
+        lock(&self.state).is_lost = false;
     }
 
     /// Fails after a sync has failed.
@@ -90,7 +136,7 @@ impl Database {
 
     /// Makes all commits durable. This blocks.
     pub(super) fn sync(&self) -> Result<()> {
-        let mut syncer = lock(&self.syncer);
+        let mut syncer = lockstep::wait(self.syncer.lock());
         let syncer = syncer.as_mut().ok_or("the node has stopped")?;
         match contained(syncer) {
             Ok(bytes) => self.bytes.store(bytes, Relaxed),

@@ -4,7 +4,9 @@
 //! clients to the other nodes meanwhile, and the nodes freeze one after another.
 
 use std::sync::atomic::Ordering::Relaxed;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use synod_time::lockstep;
 
 use super::shared::{Freezes, Shared};
 
@@ -52,14 +54,15 @@ impl Freezes {
 
     /// Returns whether the node is in a long freeze, or applies the entries that have waited.
     pub(crate) fn redirects(&self) -> bool {
-        self.redirects_until.is_some_and(|end| Instant::now() < end)
+        self.redirects_until
+            .is_some_and(|end| lockstep::now() < end)
     }
 }
 
 impl Shared {
     /// Runs and measures `freeze`, and redirects the clients meanwhile if it will be long.
     pub(super) fn freezing<T>(&self, purpose: Freeze, freeze: impl FnOnce() -> T) -> T {
-        let began = Instant::now();
+        let began = lockstep::now();
         let expected = self.lock().freezes.expected(purpose);
         if let Some(expected) = expected {
             self.change(|state| state.freezes.redirects_until = Some(began + expected + OVERRUN));
@@ -67,7 +70,7 @@ impl Shared {
 
         let frozen = freeze();
 
-        let took = began.elapsed();
+        let took = lockstep::since(began);
         let freezes = &mut self.lock().freezes;
         // Waiting entries are applied several times as fast as they were committed.
         freezes.redirects_until = expected.map(|_| began + took + took / 4);
@@ -99,6 +102,6 @@ impl Shared {
         let rank = u32::try_from(rank()).unwrap_or(0);
         let freezes = &mut self.lock().freezes;
         let distance = freezes.expected(Freeze::Snapshot).unwrap_or_default() * DISTANCE;
-        freezes.due.get_or_insert_with(Instant::now).elapsed() < distance * rank
+        lockstep::since(*freezes.due.get_or_insert_with(lockstep::now)) < distance * rank
     }
 }

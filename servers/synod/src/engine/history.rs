@@ -7,10 +7,10 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use synod_core::{LogIndex, NodeId};
-use synod_time::timeout;
+use synod_time::{lockstep, timeout};
 
 use super::{Comparisons, Engine, News, Options, Records, Shared, contained, hash};
 use crate::durable;
@@ -109,14 +109,14 @@ impl Engine {
 
         self.shared.lock().comparisons.asked = index;
         if self.history.may_hash(index) || self.shared.lock().comparisons.is_confirming {
-            let began = Instant::now();
+            let began = lockstep::now();
             self.commit(index)?;
             if let Ok(digest) = contained(|| hash(&self.shared, self.comparable())) {
                 self.history.digests.insert(index, digest);
             }
             self.history.hashed = index;
-            self.history.spent += began.elapsed();
-            self.shared.lock().comparisons.cost = began.elapsed();
+            self.history.spent += lockstep::since(began);
+            self.shared.lock().comparisons.cost = lockstep::since(began);
         }
         Ok(())
     }

@@ -7,8 +7,10 @@ use std::time::Duration;
 
 use synod_core::{Chunks, LogIndex, StateMachineError};
 
+use super::database::Markers;
 use super::shared::Shared;
 use super::stream::chunks_of;
+use crate::planted::planted;
 use crate::runtime::lock;
 
 /// The assumed speed of a digest, until one is measured.
@@ -20,7 +22,7 @@ impl synod_node::Database for Marked {
     fn size_bytes(&self) -> Option<u64> {
         let database = &self.0.database;
         // An isolated node may ignore its entries.
-        let may_mark = database.has_syncer() && database.has_format() && !self.0.is_isolated();
+        let may_mark = database.markers() == Markers::On && !self.0.is_isolated();
         may_mark.then(|| database.bytes.load(Relaxed))
     }
 
@@ -30,6 +32,9 @@ impl synod_node::Database for Marked {
             let committed = lock(&shared.queries).committed;
             if committed < through {
                 return Err(format!("the database has not committed entry {}", through.0).into());
+            }
+            if planted!(MarksUnsynced) {
+                return Ok(());
             }
             shared.database.sync()
         }));

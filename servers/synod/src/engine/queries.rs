@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use synod_core::{Encode as _, LogIndex};
 use synod_node::ReadResponse;
+use synod_time::lockstep;
 
 use super::app::RawView;
 use super::feed_page::FeedPage;
@@ -41,13 +42,13 @@ impl Queries {
         self.slow() > 0
             || self
                 .last_slow
-                .is_some_and(|it| it.elapsed() < KeepAlive::SPAN)
+                .is_some_and(|it| lockstep::since(it) < KeepAlive::SPAN)
     }
 
     /// Returns the number of slow queries that are running.
     pub(crate) fn slow(&self) -> usize {
         let running = self.running.iter().flatten();
-        let slow = running.filter(|(_, began)| began.elapsed() >= SLOW_QUERY);
+        let slow = running.filter(|(_, began)| lockstep::since(*began) >= SLOW_QUERY);
         slow.count()
     }
 }
@@ -98,7 +99,7 @@ pub(super) fn run(
         .is_watched()
         .then(|| on.watches().evaluation_of(query))
         .flatten();
-    let began = Instant::now();
+    let began = lockstep::now();
     lock(&on.queries).running[slot] = Some((query.clone(), began));
     let ask = || {
         is_typed
@@ -111,7 +112,7 @@ pub(super) fn run(
         Some(_) => watch::reading(&mut keys, ask),
         None => ask(),
     };
-    let took = began.elapsed();
+    let took = lockstep::since(began);
     if let Some(id) = watch {
         // A state over bytes may also change at the end of a batch.
         let default = if is_typed { OWN_COMMAND } else { ANY_ENTRY };
@@ -121,7 +122,7 @@ pub(super) fn run(
     let mut queries = lock(&on.queries);
     queries.running[slot] = None;
     if took >= SLOW_QUERY {
-        let now = Instant::now();
+        let now = lockstep::now();
         queries.last_slow = Some(now);
         if !queries.has_views
             && FeedPage::start(query).is_none()

@@ -3,18 +3,19 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering::Relaxed};
-use std::sync::mpsc::{Receiver, SyncSender};
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::task::{Poll, Waker};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use futures::channel::mpsc::{Receiver, Sender};
 use synod_core::{Chunks, LogIndex, NodeId};
 use synod_monitor::Throttle;
 
 use super::builds::Listing;
 use super::control::{Control, Transfer};
 use super::database::Database;
+use super::options::Options;
 use super::origin::Origin;
 use super::records::Records;
 use super::watches::Watches;
@@ -173,7 +174,7 @@ pub(crate) struct Intake {
     pub(crate) transfer: Transfer,
     pub(crate) received: u64,
     pub(crate) received_bytes: u64,
-    pub(crate) queue: SyncSender<Part>,
+    pub(crate) queue: Sender<Part>,
 }
 
 /// An event on which the server acts.
@@ -216,7 +217,24 @@ impl Shared {
         self.has_format_2.load(Relaxed)
     }
 
-    pub(super) fn set_timers(&self, step: &Step) {
+    pub(super) fn list_builds(&self, options: &Options, index: LogIndex, builds: Vec<String>) {
+        let is_first = self
+            .listing
+            .list(&mut self.lock().records, options, (index, builds));
+        if is_first {
+            self.tell(News::Types(index));
+        }
+    }
+
+    /// Carries out what a command or an upgrade has left in its context.
+    pub(super) fn end_step(&self, step: &Step) {
+        if let Some(text) = &step.mistake {
+            self.tell(News::Mistake(text.clone()));
+            // The nodes then drop their log, so that a node with other types gets their tables.
+            if step.needs_this_build {
+                self.lock().records.mark_old(step.index);
+            }
+        }
         for (name, timer) in &step.timers {
             let records = &mut self.lock().records;
             records.set_timer(name.as_bytes(), timer.as_ref(), step.unix_ms);

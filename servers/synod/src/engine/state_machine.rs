@@ -79,7 +79,7 @@ impl Drop for Engine {
     fn drop(&mut self) {
         // A frozen state may hold a transaction of the database.
         self.shared.lock().comparisons.frozen.clear();
-        *lock(&self.shared.database.syncer) = None;
+        self.shared.database.close();
         self.shared.change(|state| state.has_ended = true);
     }
 }

@@ -1,10 +1,12 @@
 //! Snapshots as writers and readers.
 
 use std::io::{self, BufWriter, Read, Write};
-use std::sync::mpsc::{SyncSender, sync_channel};
 
 use bytes::{Buf as _, Bytes};
+use futures::channel::mpsc::{Sender, channel};
+use futures::{SinkExt as _, StreamExt as _};
 use synod_core::{Chunks, StateMachineError};
+use synod_time::lockstep;
 
 use crate::durable::Export;
 
@@ -13,7 +15,7 @@ const CHUNK: usize = 256 * 1024;
 
 /// Runs an export on a thread of its own, which waits for the reader of the chunks and ends when they are dropped.
 pub(super) fn chunks_of(export: Export) -> io::Result<Chunks> {
-    let (sender, receiver) = sync_channel(2);
+    let (sender, mut receiver) = channel(1);
     let thread =
         synod_node::spawn_thread("synod-export", move || -> crate::durable::Result<()> {
             let mut out = BufWriter::with_capacity(CHUNK, Pipe(sender));
@@ -21,21 +23,21 @@ pub(super) fn chunks_of(export: Export) -> io::Result<Chunks> {
             Ok(out.flush()?)
         })?;
     // Without this last item, a failed export would look like a shorter state.
-    let outcome = std::iter::once_with(move || match thread.join() {
+    let outcome = std::iter::once_with(move || match lockstep::join(thread) {
         Ok(Ok(())) => None,
         Ok(Err(error)) => Some(Err(StateMachineError::new(error.to_string()))),
         Err(_) => Some(Err(StateMachineError::new("the export has panicked"))),
     });
-    let chunks = receiver.into_iter().map(Ok);
+    let chunks = std::iter::from_fn(move || lockstep::wait(receiver.next())).map(Ok);
     Ok(Chunks::new(chunks.chain(outcome.flatten())))
 }
 
-struct Pipe(SyncSender<Bytes>);
+struct Pipe(Sender<Bytes>);
 
 impl Write for Pipe {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let chunk = &bytes[..bytes.len().min(CHUNK)];
-        let sent = self.0.send(Bytes::copy_from_slice(chunk));
+        let sent = lockstep::wait(self.0.feed(Bytes::copy_from_slice(chunk)));
         sent.map_err(|_| io::ErrorKind::BrokenPipe)?;
         Ok(chunk.len())
     }

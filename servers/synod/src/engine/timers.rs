@@ -11,6 +11,7 @@ use synod_core::Encode as _;
 
 use super::records::{Records, key};
 use crate::api::{Timer, millis};
+use crate::planted::planted;
 
 /// The most served time that one tick adds. It is a rule of the log, and cannot change.
 pub(crate) const LONGEST_TICK: Duration = Duration::from_millis(500);
@@ -27,7 +28,12 @@ impl Records {
     pub(super) fn set_timer(&mut self, name: &[u8], timer: Option<&Timer>, now: u64) {
         let of_kind = |is_lease| timer.filter(|it| it.is_lease == is_lease);
         // The next tick may have been measured before this command.
-        let start = || self.served().saturating_add(millis(LONGEST_TICK));
+        let measured = if planted!(ShortLeases) {
+            0
+        } else {
+            millis(LONGEST_TICK)
+        };
+        let start = || self.served().saturating_add(measured);
         let lease = of_kind(true).map(|it| (start().saturating_add(it.due - now), it));
         replace(self, LEASES, name, lease);
         replace(self, TIMERS, name, of_kind(false).map(|it| (it.due, it)));

@@ -14,6 +14,7 @@ use synod_node::ReadResponse;
 
 use super::feed_page::FeedPage;
 use super::interests::{Interests, Keys, bounded};
+use crate::planted::planted;
 use crate::watch::{self, only};
 use crate::wire::{LONG_POLL, SLOW_QUERY, digest};
 
@@ -112,7 +113,7 @@ impl Written {
 #[derive(Default)]
 pub(crate) struct Watches {
     ids: HashMap<Bytes, u64>,
-    all: HashMap<u64, Watch>,
+    all: BTreeMap<u64, Watch>,
     last_id: u64,
     interests: Interests,
     lanes: Vec<mpsc::UnboundedSender<Due>>,
@@ -135,10 +136,19 @@ struct Watch {
     keys: Vec<Keys>,
     last: Option<Outcome>,
     lane: Lane,
-    is_queued: bool,
-    /// Whether it is in a lane only because its answer is old.
-    awaits_check: bool,
-    running: Option<Evaluation>,
+    stage: Stage,
+}
+
+/// The progress of a watch towards its next evaluation.
+#[derive(Default)]
+enum Stage {
+    /// It is current, or has no waiter.
+    #[default]
+    Idle,
+    /// It is in a lane only because its answer is old, so a command can still queue it in its own.
+    Doubted,
+    Queued,
+    Running(Evaluation),
 }
 
 /// A client that waits for an answer with another digest, from a state that has the entry `seen`.
@@ -219,7 +229,9 @@ impl Watches {
     }
 
     pub(crate) fn is_running(&self, id: u64) -> bool {
-        self.all.get(&id).is_some_and(|it| it.running.is_some())
+        self.all
+            .get(&id)
+            .is_some_and(|it| matches!(it.stage, Stage::Running(_)))
     }
 
     /// Adds a waiter, unless its answer is known. Returns the id of its watch, and its own.
@@ -253,11 +265,11 @@ impl Watches {
         watch.waiters.insert(self.last_id, waiter);
         if !is_known {
             watch.queue(id, is_first, &self.lanes);
-        } else if is_doubted && !watch.is_queued && !watch.awaits_check && watch.running.is_none() {
-            watch.awaits_check = true;
-            // It stays current, so a command can still queue it in its own lane.
+        } else if is_doubted && matches!(watch.stage, Stage::Idle) {
+            watch.stage = Stage::Doubted;
             watch.send(id, watch.lane.max(Lane::Doubtful), &self.lanes);
         }
+        watch.check();
         (id, self.last_id)
     }
 
@@ -287,6 +299,7 @@ impl Watches {
         if let Some(watch) = self.all.remove(&id) {
             self.ids.remove(&watch.query);
             self.interests.remove(id, &watch.keys);
+            assert_eq!(self.ids.len(), self.all.len(), "each query has one watch");
         }
     }
 
@@ -321,23 +334,26 @@ impl Watches {
         let watch = self.all.get_mut(&id).expect("it was just found");
         self.interests.remove(id, &std::mem::take(&mut watch.keys));
         watch.queue(id, false, &self.lanes);
+        watch.check();
     }
 
     /// Begins an evaluation, unless it is no longer needed. Returns its query, and the entry that the
     /// state must have.
-    pub(crate) fn begin(&mut self, id: u64, now: Instant) -> Option<(Bytes, LogIndex)> {
+    pub(crate) fn begin(&mut self, id: u64) -> Option<(Bytes, LogIndex)> {
         let position = self.position();
         let watch = self.all.get_mut(&id)?;
-        let is_doubted = watch.last.as_ref().is_some_and(|it| it.doubted <= now);
-        let is_due = std::mem::take(&mut watch.is_queued)
-            || std::mem::take(&mut watch.awaits_check) && is_doubted;
-        (is_due && !watch.waiters.is_empty() && watch.running.is_none()).then(|| {
+        match watch.stage {
+            // It was in two lanes, and the other has been quicker.
+            Stage::Idle | Stage::Running(_) => return None,
+            Stage::Doubted | Stage::Queued => watch.stage = Stage::Idle,
+        }
+        (!watch.waiters.is_empty()).then(|| {
             let base = watch
                 .waiters
                 .values()
                 .map(|it| it.seen)
                 .fold(self.committed, Ord::max);
-            watch.running = Some(Evaluation {
+            watch.stage = Stage::Running(Evaluation {
                 position,
                 base,
                 ..Evaluation::default()
@@ -354,7 +370,7 @@ impl Watches {
 
     /// Takes note of the keys that a query has declared. Without any, it depends on `default`.
     pub(super) fn on_query(&mut self, id: u64, keys: Vec<Keys>, default: &[u8], took: Duration) {
-        if let Some(running) = self.all.get_mut(&id).and_then(|it| it.running.as_mut()) {
+        if let Some(Stage::Running(running)) = self.all.get_mut(&id).map(|it| &mut it.stage) {
             (running.has_topics, running.took) = (!keys.is_empty(), took);
             running.keys = if keys.is_empty() {
                 vec![only(default.into())]
@@ -369,7 +385,9 @@ impl Watches {
         let Some(watch) = self.all.get_mut(&id) else {
             return Duration::ZERO;
         };
-        let run = watch.running.take().unwrap_or_default();
+        let Stage::Running(run) = std::mem::take(&mut watch.stage) else {
+            unreachable!("only its end stops an evaluation, and no id is used twice")
+        };
         let Some(answer) = answer else {
             self.remove(id);
             return run.took;
@@ -413,7 +431,9 @@ impl Watches {
         self.interests.remove(id, &std::mem::take(&mut watch.keys));
         let is_read = |key: &Vec<u8>| run.keys.iter().any(|it| it.contains(key));
         let missed = run.position.checked_sub(self.forgotten);
-        if missed.is_some_and(|from| !self.recent.range(from as usize..).any(is_read)) {
+        if missed.is_some_and(|from| !self.recent.range(from as usize..).any(is_read))
+            || planted!(WatchMissesCommits)
+        {
             watch.keys = run.keys;
             self.interests.add(id, &watch.keys);
         }
@@ -421,6 +441,7 @@ impl Watches {
             let is_urgent = watch.waiters.values().any(|it| it.is_first);
             watch.queue(id, is_urgent, &self.lanes);
         }
+        watch.check();
         run.took
     }
 }
@@ -428,10 +449,28 @@ impl Watches {
 impl Watch {
     /// Asks for an evaluation. The end of a running one does so itself.
     fn queue(&mut self, id: u64, is_urgent: bool, lanes: &[mpsc::UnboundedSender<Due>]) {
-        if (is_urgent || !self.is_queued) && self.running.is_none() && !self.waiters.is_empty() {
-            self.is_queued = true;
+        let is_needed = match self.stage {
+            Stage::Idle | Stage::Doubted => true,
+            Stage::Queued => is_urgent,
+            Stage::Running(_) => false,
+        };
+        if is_needed && !self.waiters.is_empty() {
+            self.stage = Stage::Queued;
             self.send(id, if is_urgent { Lane::New } else { self.lane }, lanes);
         }
+    }
+
+    /// Asserts that no waiter is forgotten.
+    fn check(&self) {
+        let is_due = matches!(self.stage, Stage::Queued | Stage::Running(_));
+        let current = self.last.as_ref().filter(|_| !self.keys.is_empty());
+        let has_it = |waiter: &Waiter| current.is_some_and(|it| it.digest == waiter.unless);
+        // Each change checks, so one waiter suffices: the latest.
+        let is_served = is_due || self.waiters.values().next_back().is_none_or(has_it);
+        assert!(
+            is_served,
+            "a waiter has the current answer, or an evaluation is due"
+        );
     }
 
     fn send(&self, id: u64, lane: Lane, lanes: &[mpsc::UnboundedSender<Due>]) {

@@ -8,6 +8,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::AbortRegistration;
 use synod_core::{LogIndex, LogStorage, NodeId};
 use synod_node::stream::{Network, Security, StreamConfigBuilder};
 use synod_node::wal::{Wal, WalConfig};
@@ -407,6 +408,12 @@ impl ServerBuilder {
 /// Gives a server a directory, which may be in memory.
 pub(crate) fn on_directory(mut builder: ServerBuilder, directory: DataDirectory) -> ServerBuilder {
     builder.settings.data = directory;
+    builder
+}
+
+/// Lets a test end the server as a crash does.
+pub(crate) fn until_crash(mut builder: ServerBuilder, crash: AbortRegistration) -> ServerBuilder {
+    builder.settings.crash = Some(crash);
     builder
 }
 

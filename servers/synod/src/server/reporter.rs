@@ -5,12 +5,12 @@ mod repeats;
 
 use std::fmt;
 use std::sync::{Arc, Mutex};
-use std::time::Instant;
 
 use synod_core::NodeId;
 use synod_core::replicated_log::{SnapshotTransfer, TransferPhase};
 use synod_core::replication::IdentityEvent;
 use synod_node::stream::{HandshakeError, TransportEvent};
+use synod_time::lockstep;
 use tracing::{Level, Span, Value};
 
 use crate::cause::{Cause, Wording};
@@ -158,13 +158,13 @@ impl Reporter {
 
     /// Writes the sums of repeated lines that are due.
     pub(super) fn sum_up(&self) {
-        let sums = lock(&self.receivers.repeats).take_sums(Instant::now());
+        let sums = lock(&self.receivers.repeats).take_sums(lockstep::now());
         sums.iter().for_each(|line| self.write(line));
     }
 
     /// Writes all sums, because the server ends.
     pub(super) fn finish(&self) {
-        let sums = lock(&self.receivers.repeats).take_all(Instant::now());
+        let sums = lock(&self.receivers.repeats).take_all(lockstep::now());
         sums.iter().for_each(|line| self.write(line));
     }
 
@@ -184,7 +184,7 @@ impl Reporter {
 
         let mut text = event.text(&self.wording);
         if let Event::Transport(event) = event {
-            let is_passing = lock(&self.receivers.repeats).observe(event, Instant::now());
+            let is_passing = lock(&self.receivers.repeats).observe(event, lockstep::now());
             if is_passing || event.is_routine() {
                 return self.trace(Level::DEBUG, &text);
             }
@@ -197,7 +197,7 @@ impl Reporter {
             is_blocked,
             cause: cause.cloned(),
         };
-        let is_news = lock(&self.receivers.repeats).admit(&line, Instant::now());
+        let is_news = lock(&self.receivers.repeats).admit(&line, lockstep::now());
         if is_news {
             self.write(&line);
         }

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::AbortRegistration;
 use synod_core::NodeId;
 use synod_node::stream::{Network, Security};
 use synod_node::wal::WalConfig;
@@ -30,6 +31,8 @@ pub(super) struct Settings {
     pub(super) name: Option<String>,
     pub(super) peers: String,
     pub(super) data: DataDirectory,
+    /// The signal by which a test crashes the node.
+    pub(super) crash: Option<AbortRegistration>,
     pub(super) found: bool,
     pub(super) join: bool,
     pub(super) waits_for_init: bool,
@@ -75,6 +78,7 @@ impl Settings {
             name,
             peers: String::new(),
             data: DataDirectory::default(),
+            crash: None,
             found: false,
             join: false,
             waits_for_init: false,

@@ -3,19 +3,24 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
-use futures::StreamExt as _;
+use bytes::Bytes;
 use futures::channel::mpsc;
 use futures::future::{pending, try_join_all};
-use futures::stream::{AbortHandle, abortable};
+use futures::stream::{self, AbortHandle, abortable};
+use futures::{Stream, StreamExt as _};
 use synod_core::NodeId;
+use synod_core::machine::Rng;
 use synod_node::stream::{BoxStream, Incoming, Network, Tunnel, byte_stream};
+use synod_node::wal::sim_files::SimFiles;
+use synod_time::lockstep;
 
 use crate::client::ClientBuilder;
 use crate::error::StartError;
 use crate::files::DataDirectory;
-use crate::runtime::lock;
-use crate::server::{Server, ServerBuilder, on_directory};
+use crate::runtime::{Runtime, follow_paused_clock, lock};
+use crate::server::{Server, ServerBuilder, on_directory, until_crash};
 
 /// The name of the cluster.
 const NAME: &str = "test";
@@ -29,7 +34,9 @@ const WINDOW: usize = 8;
 
 /// The network and the directories of a cluster in memory. It hands out the builders of real
 /// servers and clients, which open no port and write no file. Clones are the same cluster.
-/// The servers have threads, so a test must not pause the clock of tokio.
+///
+/// If tokio's clock is paused when the cluster is made, the servers run on
+/// [virtual time](crate::manual::using::testing#virtual-time).
 ///
 /// ```
 /// # #[derive(Default, serde::Serialize, serde::Deserialize)]
@@ -68,6 +75,8 @@ struct Host {
     is_isolated: bool,
     /// The handles that end the connections of this host.
     connections: Vec<AbortHandle>,
+    /// The handles that end its servers.
+    servers: Vec<AbortHandle>,
 }
 
 impl MemoryCluster {
@@ -75,6 +84,7 @@ impl MemoryCluster {
     /// program with [`Server::named`], use [`named`](Self::named).
     #[must_use]
     pub fn new(size: u64) -> Self {
+        follow_paused_clock();
         Self {
             size,
             is_named: false,
@@ -90,6 +100,14 @@ impl MemoryCluster {
             is_named: true,
             ..Self::new(size)
         }
+    }
+
+    /// Chooses another run on virtual time: other election time-outs, delays, identifiers and orders
+    /// of threads. One seed always gives one run. On the wall clock, this does nothing.
+    #[must_use]
+    pub fn seed(self, seed: u64) -> Self {
+        lockstep::add_seed(seed);
+        self
     }
 
     /// Starts the nodes 1 to `size` together, and returns their servers in this order. `start` gets
@@ -121,8 +139,12 @@ impl MemoryCluster {
         };
         let listed = (1..=self.size).chain((!is_founder).then_some(node));
         let peers = listed.map(|peer| format!("{prefix}{peer}={},", self.address(peer)));
-        let directory = self.host(&self.address(node), |host| host.data.clone());
-        on_directory(builder, directory)
+        let (handle, crash) = AbortHandle::new_pair();
+        let directory = self.host(&self.address(node), |host| {
+            host.servers.push(handle);
+            host.data.clone()
+        });
+        on_directory(until_crash(builder, crash), directory)
             .peers(String::from_iter(peers))
             .peer_network(self.network(node))
             .client_network(self.interface(self.address(node), CLIENTS))
@@ -155,6 +177,24 @@ impl MemoryCluster {
         self.host(&self.address(node), |host| host.is_isolated = false);
     }
 
+    /// Cuts the power of a node. Its server ends at once, and [`Server::stopped`] returns an error.
+    /// The next builder of the node finds only a random part of the writes that were not synced.
+    /// Tables, and a log in a real directory, keep all their writes.
+    pub fn crash(&self, node: u64) {
+        self.host(&self.address(node), |host| {
+            let handles = host.servers.drain(..).chain(host.connections.drain(..));
+            handles.for_each(|it| it.abort());
+            // In a copy, because the threads of the server finish their jobs.
+            let copy = SimFiles::new(lockstep::random());
+            if let Some(files) = host.data.memory.replace(copy.clone()) {
+                let left = files.power_loss(&mut Rng::new(lockstep::random()));
+                for (name, _) in left.files() {
+                    copy.put(&name, &left.contents(&name));
+                }
+            }
+        });
+    }
+
     /// Gives a node an empty directory for its next start, as after the loss of its disk.
     pub fn wipe(&self, node: u64) {
         let address = self.address(node);
@@ -179,9 +219,41 @@ impl MemoryCluster {
             ports: [(); 2].map(|()| Tunnel::new(|_| pending())),
             is_isolated: false,
             connections: Vec::new(),
+            servers: Vec::new(),
         };
         access(lock(&self.hosts).entry(address.into()).or_insert_with(new))
     }
+}
+
+/// Blocks a method of a state until `future` is ready.
+///
+/// On virtual time, no task runs and no time passes while such a method does. A fake that is slow on
+/// purpose, or a state that calls an async driver, must therefore wait through this function. Hold no
+/// mutex meanwhile. It also works on the wall clock. Never call it in a task, or with
+/// `ApplyOn::Driver`, which runs the state in one.
+///
+/// ```
+/// # use std::time::Duration;
+/// fn slow_commit() {
+///     synod::test::block_on(tokio::time::sleep(Duration::from_secs(5)));
+/// }
+/// ```
+pub fn block_on<T>(future: impl Future<Output = T>) -> T {
+    lockstep::wait(future)
+}
+
+/// Delays the chunks of a connection on virtual time, which a loop of requests would otherwise stop.
+fn delayed(chunks: mpsc::Receiver<Bytes>) -> impl Stream<Item = io::Result<Bytes>> {
+    let delay = async |chunks| {
+        if let Some(Ok(runtime)) = lockstep::is_on().then(Runtime::current) {
+            runtime
+                .sleep(Duration::from_millis(1 + lockstep::random() % 2))
+                .await;
+        }
+        stream::iter(chunks)
+    };
+    let at_once = if lockstep::is_on() { WINDOW } else { 1 };
+    chunks.ready_chunks(at_once).then(delay).flatten().map(Ok)
 }
 
 /// The network of a cluster, as one port of the host at the address `own` sees it.
@@ -197,8 +269,8 @@ impl Network for Interface {
         let Self { cluster, own, port } = self;
         let (to_far, from_near) = mpsc::channel(WINDOW);
         let (to_near, from_far) = mpsc::channel(WINDOW);
-        let (from_near, forth) = abortable(from_near.map(Ok));
-        let (from_far, back) = abortable(from_far.map(Ok));
+        let (from_near, forth) = abortable(delayed(from_near));
+        let (from_far, back) = abortable(delayed(from_far));
         for end in [address, own] {
             let is_isolated = cluster.host(end, |host| {
                 host.connections.extend([forth.clone(), back.clone()]);

@@ -61,7 +61,7 @@ fn all_answers_arrive(seed: u64, forgets: bool) -> bool {
                 let Some(Some((id, _))) = lanes[rng.below(5) as usize].next().now_or_never() else {
                     continue;
                 };
-                begun.extend(watches.begin(id, now).map(|(query, _)| (id, query)));
+                begun.extend(watches.begin(id).map(|(query, _)| (id, query)));
             }
             3 => {
                 let Some((id, query)) = begun.pop() else {
@@ -120,7 +120,7 @@ fn the_long_polls_of_an_idle_watch_queue_one_check() {
     let mut lanes = watches.open();
     let waiter = || Waiter::new(digest(b""), LogIndex::START, false).0;
     let (id, _) = watches.join(&query, waiter(), Instant::START);
-    watches.begin(id, Instant::START).unwrap();
+    watches.begin(id).unwrap();
     watches.on_query(id, Vec::new(), OWN_COMMAND, Duration::ZERO);
     let answer = ReadResponse {
         response: Bytes::new(),

@@ -1,12 +1,11 @@
 //! The requests that nodes send each other outside of the log, and their answers. Each travels as
 //! an inquiry of the transport, on a connection of its own.
 
-use std::sync::mpsc::TrySendError;
 use std::sync::{Arc, Mutex};
-use std::time::SystemTime;
 
 use bytes::Bytes;
 use synod_core::{Clock as _, Decode, Encode, LogIndex, NodeId};
+use synod_time::lockstep;
 
 use crate::api::unix_ms;
 use crate::endpoint::Rules;
@@ -149,7 +148,7 @@ impl Responder {
 
 /// Seals an announcement with the present time.
 fn stamped(mut announcement: Announcement) -> Bytes {
-    announcement.unix_ms = unix_ms(SystemTime::now());
+    announcement.unix_ms = unix_ms(lockstep::system_time());
     announcement.seal()
 }
 
@@ -193,11 +192,11 @@ fn accept(own: &Comparisons, transfer: &Transfer, number: u64, part: Part) -> Ou
         let bytes = part.as_ref().map_or(0, Bytes::len);
         match intake.queue.try_send(part) {
             Ok(()) => {}
-            Err(TrySendError::Full(_)) if intake.received > number => break,
-            Err(TrySendError::Full(_)) => {
+            Err(error) if error.is_disconnected() => return Err(over()),
+            Err(_) if intake.received > number => break,
+            Err(_) => {
                 return Err(("the receiver hangs".into(), CHUNK_TIMEOUT.as_secs()));
             }
-            Err(TrySendError::Disconnected(_)) => return Err(over()),
         }
         intake.received += 1;
         intake.received_bytes += bytes as u64;
@@ -236,7 +235,7 @@ mod tests {
             to: NodeId(2),
             nonce: 3,
         };
-        let (queue, parts) = std::sync::mpsc::sync_channel(3);
+        let (queue, mut parts) = futures::channel::mpsc::channel(2);
         let intake = Arc::new(Mutex::new(crate::engine::Intake {
             transfer: transfer.clone(),
             received: 0,
@@ -254,9 +253,9 @@ mod tests {
         assert_eq!(send(0, 1), Some(2), "a shorter repetition");
         assert_eq!(send(1, 5), Some(3), "as many as have room");
         assert_eq!(send(3, 5), None);
-        let mut arrived = Vec::from_iter(parts.try_iter().flatten());
+        let mut arrived = Vec::from_iter(std::iter::from_fn(|| parts.try_recv().ok()).flatten());
         assert_eq!(send(3, 5), Some(5));
-        arrived.extend(parts.try_iter().flatten());
+        arrived.extend(std::iter::from_fn(|| parts.try_recv().ok()).flatten());
         assert!(arrived.concat() == state);
     }
 

@@ -1,13 +1,13 @@
 //! The second phase of a start: the directory, the storage and the database are open.
 
 use std::sync::Arc;
-use std::time::SystemTime;
 
 use synod_core::replicated_log::Restored;
 use synod_core::replication::StoredNode;
 use synod_core::{Clock as _, LogStorage, StateMachine as _};
 use synod_node::backup::GAP_MIN;
 use synod_node::stream::{StreamConfig, StreamConfigBuilder};
+use synod_time::lockstep;
 
 use super::checked::{Checked, PendingBuilders};
 use crate::address_book::AddressBook;
@@ -116,7 +116,7 @@ impl Opened {
         // Read once, so that a later jump of the clock cannot move the time of a cluster with one voter.
         lifecycle
             .contacts
-            .read_clock(settings.id, unix_ms(SystemTime::now()), runtime.now());
+            .read_clock(settings.id, unix_ms(lockstep::system_time()), runtime.now());
 
         let path = settings.data.clone();
         let mut engine = runtime.unblock(move || keep_origin(engine, &path)).await?;

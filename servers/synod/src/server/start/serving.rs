@@ -5,9 +5,9 @@ use std::sync::{Arc, OnceLock};
 
 use futures::FutureExt as _;
 use futures::channel::mpsc;
-use futures::future::{OptionFuture, join};
+use futures::future::{Abortable, OptionFuture, join};
 use synod_core::replicated_log::FailStop;
-use synod_node::{Environment, Node, NodeError};
+use synod_node::{Environment, Node, NodeError, StorageError};
 use tracing::{Instrument as _, Span};
 
 use super::joined::Joined;
@@ -35,7 +35,7 @@ pub(super) async fn serve<L: Log>(joined: Joined<L>, in_use: &InUse, ended: Rele
     } = joined;
     let Parts {
         runtime,
-        settings,
+        mut settings,
         restored,
         mut engine,
         ..
@@ -110,8 +110,15 @@ pub(super) async fn serve<L: Log>(joined: Joined<L>, in_use: &InUse, ended: Rele
     let (server, observer) = (Arc::clone(&endpoint), settings.observer());
     let reporter = settings.reporter();
     let guards = (cancel_on_drop, peers.links);
+    let crash = settings.crash.take();
     let run = async move {
-        let outcome = node.with_views(views).run().await;
+        let run = node.with_views(views).run();
+        let outcome = match crash {
+            None => run.await,
+            Some(crash) => (Abortable::new(Box::pin(run), crash).await).unwrap_or_else(|_| {
+                Err(StorageError::Failed("the test has crashed the node".into()).into())
+            }),
+        };
         reporter.finish();
         report_end(&server, outcome, &observer).await;
         // This ends the other tasks. A panic of the node drops the guards, too.

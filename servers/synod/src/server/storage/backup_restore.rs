@@ -2,9 +2,9 @@
 
 use std::path::PathBuf;
 
-use futures::executor::block_on;
 use synod_core::StateMachine;
 use synod_node::backup::{RestoreOptions, RestoreReport};
+use synod_time::lockstep;
 
 use super::{data_directory, own_storage};
 use crate::durable::Durable;
@@ -129,7 +129,8 @@ fn fill_directory(
 
     let mut report = if let Some(storage) = &builder.storage {
         data_directory::prepare(data, &settings.cluster, &settings.wording)?;
-        let found = block_on(storage.restore()).map_err(|it| StartError::Restore(it.into()))?;
+        let found =
+            lockstep::wait(storage.restore()).map_err(|it| StartError::Restore(it.into()))?;
         // A node that has only offered its id for a founding has no data.
         let has_announcement = data.has(data_directory::MEMBERS).map_err(failed)?
             && !data_directory::read_announcement(data).is_some_and(|it| it.is_waiting());
@@ -141,7 +142,7 @@ fn fill_directory(
         // Beside this announcement, no node starts until the storage has the last record.
         record()?;
         own_storage::record(data, backup.genesis.snapshot.id.origin).map_err(failed)?;
-        let report = backup.copy(|record| block_on(storage.write(record.into())));
+        let report = backup.copy(|record| lockstep::wait(storage.write(record.into())));
         report.map_err(StartError::Restore)?
     } else {
         data_directory::clear_if_unused(path, settings.wal.clone()).map_err(failed)?;

@@ -10,7 +10,6 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
-use futures::executor::block_on;
 use synod_core::replicated_log::{LogRecord, Restored, SnapshotSource};
 use synod_core::replication::StoredNode;
 use synod_core::{Chunks, LogIndex, LogStorage, StateMachine, StateMachineError};
@@ -19,6 +18,7 @@ use synod_node::wal::Inspection;
 use synod_paxos::log::MultiPaxos;
 use synod_raft::Raft;
 use synod_store::system::{remove_file, sync_directory};
+use synod_time::lockstep;
 use synod_zab::Zab;
 
 use super::data_directory::{log_files, of_directory, stored_wording};
@@ -195,7 +195,7 @@ fn overwrite(
         if is_repeated && new.state.is_none() {
             return Ok(());
         }
-        block_on(storage.write(record.into()))
+        lockstep::wait(storage.write(record.into()))
     })?;
     Ok(new)
 }

@@ -10,7 +10,7 @@ use synod_node::{SnapshotError, compact_retained};
 use synod_time::timeout;
 
 use crate::endpoint::{Endpoint, Unready, evaluate_watches};
-use crate::engine::{Control, LONGEST_TICK, News, State};
+use crate::engine::{Control, LONGEST_TICK, Markers, News, State};
 use crate::failure::LACKS_DATABASE;
 use crate::runtime::lock;
 use crate::server::reporter::event::{Event, Observer};
@@ -198,7 +198,7 @@ async fn store_format(endpoint: &Endpoint) -> Option<()> {
 /// Opens the way back to earlier releases once the database no longer has a syncer.
 async fn leave_markers(endpoint: &Endpoint, observer: &Observer) -> Option<()> {
     let (gate, database) = (&endpoint.gate, &endpoint.gate.engine.database);
-    if database.has_syncer() || !database.has_format() {
+    if database.markers() != Markers::Leaving {
         return None;
     }
     let marker = endpoint.node.status().await.ok()?.snapshot;
@@ -206,9 +206,9 @@ async fn leave_markers(endpoint: &Endpoint, observer: &Observer) -> Option<()> {
         endpoint.node.status().await.ok()?;
         endpoint.runtime.sleep(SNAPSHOT_PAUSE).await;
     }
-    database.drop_format();
+    database.become_covered();
     // Only the commit of an entry stores the format.
-    while database.has_format() {
+    while database.markers() != Markers::Off {
         endpoint.node.status().await.ok()?;
         gate.propose(&Control::Timer).await.ok();
         endpoint.runtime.sleep(PAUSE).await;

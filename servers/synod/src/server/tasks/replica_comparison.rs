@@ -8,11 +8,11 @@ use std::collections::BTreeMap;
 use std::mem;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use synod_core::{Clock as _, NodeId};
 use synod_monitor::Task;
-use synod_time::timeout;
+use synod_time::{lockstep, timeout};
 
 use super::replica_repair;
 use crate::durable;
@@ -60,11 +60,11 @@ async fn use_frozen_states(members: Members<'_>) -> Option<()> {
         } else {
             let shared = Arc::clone(engine);
             let hashing = members.endpoint.runtime.unblock(move || {
-                let began = Instant::now();
+                let began = lockstep::now();
                 let digest = contained(|| hash(&shared, frozen.chunks));
                 let own = &mut shared.lock().comparisons;
                 // The rare pass over all data must not delay the quick comparisons.
-                let hashing = (!own.has_quick_digest).then(|| began.elapsed());
+                let hashing = (!own.has_quick_digest).then(|| lockstep::since(began));
                 own.cost = frozen.took + hashing.unwrap_or_default();
                 own.is_quick = own.cost < QUICK && shared.database.is_large() && digest.is_ok();
                 digest.map_err(|error| error.to_string())

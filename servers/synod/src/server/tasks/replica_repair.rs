@@ -2,17 +2,17 @@
 
 use std::io::Read as _;
 use std::pin::pin;
-use std::sync::mpsc::sync_channel;
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
+use futures::channel::mpsc::channel;
 use futures::future::OptionFuture;
 use futures::stream::{Stream, TryStreamExt as _, try_unfold};
 use synod_core::{Chunks, Clock as _, LogIndex, NodeId};
 use synod_monitor::Task;
 use synod_node::SnapshotError;
-use synod_time::{Backoff, timeout};
+use synod_time::{Backoff, lockstep, timeout};
 
 use super::application::{OTHER_BUILD, cover};
 use crate::durable::Result;
@@ -144,7 +144,7 @@ async fn receive(endpoint: &Endpoint, from: NodeId, observer: &Observer) -> Resu
         to: endpoint.node.node(),
         nonce: fresh_seed(),
     };
-    let (queue, parts) = sync_channel(QUEUE);
+    let (queue, parts) = channel(QUEUE);
     // Only this future owns the queue, so the engine stops waiting when the server ends.
     let intake = Arc::new(Mutex::new(Intake {
         transfer: transfer.clone(),
@@ -280,9 +280,9 @@ impl Donor<'_> {
 fn blocks(runtime: &Runtime, chunks: Result<Chunks>) -> impl Stream<Item = Result<Bytes>> {
     let next = |reader: Result<Reader>| {
         let (mut reader, mut block) = (reader?, Vec::new());
-        let began = Instant::now();
+        let began = lockstep::now();
         // A slow export must not look like a donor that hangs.
-        while block.is_empty() || block.len() < BLOCK * PART && began.elapsed() < PACE {
+        while block.is_empty() || block.len() < BLOCK * PART && lockstep::since(began) < PACE {
             match reader.by_ref().take(PART as u64).read_to_end(&mut block) {
                 Ok(PART) => {}
                 Ok(_) => break,
