@@ -23,6 +23,10 @@ pub(crate) async fn open(
     service: BuiltIn,
     is_command: bool,
 ) -> Result<(), ClientAnswer> {
+    // A witness cannot see that a service has started, and would refuse it for good.
+    if gate.engine.lock().comparisons.is_witness {
+        return Err(ClientAnswer::NotLeader);
+    }
     let status = loaded_status(gate).await.ok_or(ClientAnswer::NotLeader)?;
     if obstacle(gate, service).is_some() {
         // This node may lack the first command of the service, or the news of a restarted peer.

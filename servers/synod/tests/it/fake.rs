@@ -3,13 +3,15 @@
 use std::collections::BTreeMap;
 use std::io::Read;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use synod::bytes::Bytes;
 use synod::durable::{Durable, Export, Result, Syncer, View};
 use synod::{Api, Context};
+use synod_time::lockstep;
+use tokio::sync::Notify;
 
 use crate::support::PATIENCE;
 
@@ -26,7 +28,7 @@ pub(crate) struct Fake {
 }
 
 #[derive(Clone, Default)]
-pub(crate) struct Disk(Arc<(Mutex<Contents>, Condvar)>);
+pub(crate) struct Disk(Arc<(Mutex<Contents>, Notify)>);
 
 #[derive(Default)]
 pub(crate) struct Contents {
@@ -73,13 +75,21 @@ impl Disk {
     /// Makes the calls with these names wait, until others or `""` are named.
     pub(crate) fn hold(&self, call: &'static str) {
         self.lock().held = call;
-        self.0.1.notify_all();
+        self.0.1.notify_waiters();
     }
 
     fn call(&self, name: &'static str) -> Result<()> {
         self.lock().calls.push(name);
-        let is_held = |contents: &mut Contents| contents.held.split(' ').any(|it| it == name);
-        drop(self.0.1.wait_timeout_while(self.lock(), PATIENCE, is_held));
+        // As `test::block_on` does, but also on threads without a runtime for the time-out.
+        lockstep::wait_for(PATIENCE, async {
+            loop {
+                let changed = self.0.1.notified();
+                if !self.lock().held.split(' ').any(|it| it == name) {
+                    break;
+                }
+                changed.await;
+            }
+        });
         let panics = self.lock().panicking == name;
         assert!(!panics, "{name} panics");
         if self.lock().failing == name {

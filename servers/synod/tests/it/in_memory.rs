@@ -17,7 +17,7 @@ async fn start(cluster: &MemoryCluster) -> Vec<Server<Counters>> {
     soon(started).await.unwrap()
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_cluster_keeps_its_data_and_its_members_through_a_restart() {
     let cluster = MemoryCluster::new(2);
     let mut servers = start(&cluster).await;
@@ -44,7 +44,7 @@ async fn a_cluster_keeps_its_data_and_its_members_through_a_restart() {
     assert_eq!(next().await.unwrap(), 2);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_isolated_leader_is_replaced_and_catches_up() {
     let cluster = MemoryCluster::new(3);
     let servers = start(&cluster).await;
@@ -66,7 +66,7 @@ async fn an_isolated_leader_is_replaced_and_catches_up() {
     assert_eq!(local.query("a").await.unwrap(), 2);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_named_node_replaces_itself_after_a_wipe() {
     let cluster = MemoryCluster::named(3);
     let launch = |node: synod::ServerBuilder| node.replace_lost(true).start(Counters::default());
@@ -82,7 +82,7 @@ async fn a_named_node_replaces_itself_after_a_wipe() {
     assert_eq!(returned.client().query("a").await.unwrap(), 1);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_node_that_announces_no_address_is_added_once_a_server_lists_it() {
     let cluster = MemoryCluster::named(1);
     let first = start(&cluster).await.remove(0);
@@ -100,7 +100,7 @@ async fn a_node_that_announces_no_address_is_added_once_a_server_lists_it() {
     second.ready(PATIENCE).await.unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_founder_that_cannot_dial_the_lowest_node_starts_when_it_is_dialled() {
     let cluster = MemoryCluster::new(2);
     let list = format!("1={}, 2={}", cluster.address(9), cluster.address(2));
@@ -110,7 +110,7 @@ async fn a_founder_that_cannot_dial_the_lowest_node_starts_when_it_is_dialled() 
     servers.unwrap().unwrap()[1].ready(PATIENCE).await.unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_backup_is_restored_only_into_a_real_directory() {
     let root = tempfile::tempdir().unwrap();
     let file = root.path().join("backup");

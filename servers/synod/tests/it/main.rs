@@ -10,6 +10,7 @@ mod in_memory;
 mod journal;
 mod lock_register;
 #[allow(dead_code, reason = "`processes` uses the rest")]
+mod loopback;
 mod own_io;
 mod own_network;
 mod own_storage;

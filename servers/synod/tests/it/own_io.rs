@@ -18,10 +18,11 @@ use synod::core::Storage;
 use synod::core::io::StorageError;
 use synod::core::machine::Batch;
 use synod::core::replicated_log::{LogLoad, LogLoaded, LogRecord, Restored};
-use synod::node::stream::{BoxStream, Incoming, Network, TokioTcp, byte_stream};
+use synod::node::stream::{BoxStream, Incoming, Network, byte_stream};
 use synod::{NodeId, ServerBuilder};
 use tokio::time::sleep;
 
+use crate::loopback::{Port, is_virtual};
 pub(crate) use storage::Redb;
 
 tokio::task_local! {
@@ -37,7 +38,11 @@ pub(crate) async fn on_own_io(test: impl Future<Output = ()>) {
 /// Gives a node these parts, if this row of the test has them. A builder opens no file and no port.
 pub(crate) fn equip(node: ServerBuilder, data: PathBuf, addresses: [&str; 2]) -> ServerBuilder {
     if OWN_IO.try_with(|()| ()).is_err() {
-        return node;
+        let [peers, clients] = addresses.map(Port::at);
+        return match is_virtual() {
+            true => node.peer_network(peers).client_network(clients),
+            false => node,
+        };
     }
     let [peers, clients] = addresses.map(|it| Discarding::at(it.into()));
     let storage = OnDemand(data, OnceLock::new());
@@ -64,46 +69,44 @@ impl Storage for OnDemand {
     type Restored = Restored;
 
     async fn restore(&self) -> Result<Restored, StorageError> {
-        self.redb()?.restore().await
+        in_time(self.redb()?.restore()).await
     }
 
     async fn write(&self, records: Batch<LogRecord>) -> Result<(), StorageError> {
-        self.redb()?.write(records).await
+        in_time(self.redb()?.write(records)).await
     }
 
     async fn load(&self, load: LogLoad) -> Result<Option<LogLoaded>, StorageError> {
-        self.redb()?.load(load).await
+        in_time(self.redb()?.load(load)).await
+    }
+}
+
+/// Stops a paused clock while a thread of the storage works.
+async fn in_time<T>(call: impl Future<Output = T>) -> T {
+    match is_virtual() {
+        true => futures::executor::block_on(call),
+        false => call.await,
     }
 }
 
 /// TCP with the ways of QUIC: a handshake follows `accept`, and a drop discards the unsent bytes.
 /// It tells no address of a caller.
-pub(crate) struct Discarding {
-    address: String,
-    listener: OnceLock<TokioTcp>,
-}
+pub(crate) struct Discarding(Port);
 
 impl Discarding {
-    pub(crate) const fn at(address: String) -> Self {
-        let listener = OnceLock::new();
-        Self { address, listener }
+    pub(crate) fn at(address: String) -> Self {
+        Self(Port::at(&address))
     }
 }
 
 #[async_trait::async_trait]
 impl Network for Discarding {
-    async fn connect(&self, _: NodeId, address: &str) -> io::Result<BoxStream> {
-        TokioTcp::dial(address).await.map(discarding)
+    async fn connect(&self, node: NodeId, address: &str) -> io::Result<BoxStream> {
+        self.0.connect(node, address).await.map(discarding)
     }
 
     async fn accept(&self) -> io::Result<Incoming> {
-        let listener = if let Some(listener) = self.listener.get() {
-            listener
-        } else {
-            let listener = TokioTcp::from_std(std::net::TcpListener::bind(&self.address)?)?;
-            self.listener.get_or_init(|| listener)
-        };
-        let stream = listener.accept().await?.stream;
+        let stream = self.0.accept().await?.stream;
         Ok(Incoming::pending("", async {
             sleep(Duration::from_millis(1)).await;
             Ok(discarding(stream))

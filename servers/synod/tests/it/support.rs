@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::future::{LocalBoxFuture, join_all};
 use futures::{FutureExt as _, StreamExt as _, stream};
@@ -25,14 +25,16 @@ pub(crate) use synod_testkit::net::free_address;
 use synod_testkit::open_files::reserve_clusters;
 use synod_testkit::wait::eventually;
 use tempfile::TempDir;
+use tokio::time::Instant;
 
+use crate::loopback;
 use crate::own_io::{equip, on_own_io};
 
 pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
 
 /// The longest time for an answer in an election of Paxos. A test runs up to 16 nodes on one thread
 /// without optimisation, where the default of 100 ms can depose one leader after another.
-pub(crate) const ELECTION_ROUND: Duration = Duration::from_millis(500);
+const ELECTION_ROUND: Duration = Duration::from_millis(500);
 
 pub(crate) const PROTOCOLS: [Protocol; 4] = [Raft, MultiPaxos, FastPaxos, Zab];
 
@@ -161,13 +163,13 @@ impl Site {
 
     /// Waits until a node has learnt the address for clients of each member.
     pub(crate) async fn knows_client_addresses(&self, id: u64) {
-        let admin = ClientBuilder::new("orders", self.server(id)).build_admin();
+        let admin = loopback::remote("orders", self.server(id)).build_admin();
         let entries = async || admin.as_ref().unwrap().roster().await.unwrap().entries;
         eventually(async || entries().await.iter().all(|it| it.client_address.is_some())).await;
     }
 
     pub(crate) fn remote(&self) -> ClientBuilder {
-        ClientBuilder::new("orders", &self.servers)
+        loopback::remote("orders", &self.servers)
     }
 
     pub(crate) fn admin(&self) -> Admin {
@@ -175,7 +177,8 @@ impl Site {
     }
 
     pub(crate) async fn client<S: Replicated>(&self) -> Client<S> {
-        Client::connect("orders", &self.servers)
+        self.remote()
+            .connect()
             .await
             .unwrap()
             .with_timeout(PATIENCE)
@@ -321,7 +324,6 @@ pub(crate) async fn outlast_the_follower(nodes: [&Handle; 2]) {
     let led = wait_for(nodes[0], |status| status.leader.is_some()).await;
     let first_leads = led.leader == Some(nodes[0].node());
     nodes[usize::from(first_leads)].shutdown().await;
-    tokio::time::pause();
     tokio::time::sleep(PATIENCE).await;
 }
 

@@ -5,6 +5,8 @@
 #![allow(deprecated, reason = "existing clusters must keep working")]
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
+#[path = "../it/loopback.rs"]
+mod loopback;
 #[allow(dead_code, unused_imports, reason = "`it` uses the rest")]
 #[path = "../it/own_io.rs"]
 mod own_io;

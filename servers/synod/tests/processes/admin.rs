@@ -13,6 +13,7 @@ use synod_testkit::wait::eventually;
 
 use crate::balancer::Balancer;
 use crate::faults::{Gate, gated};
+use crate::loopback;
 use crate::support::{
     Counters, PATIENCE, PROTOCOLS, Site, all_founded, assert_members, assert_says, fails_with,
     join_clusters, patient, refuses, serve, soon, stop_all,
@@ -23,7 +24,7 @@ async fn count(site: &Site) -> u64 {
     client.submit("n".into()).await.unwrap()
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn members_change_idempotently_and_restart_with_outdated_peers() {
     join_clusters(PROTOCOLS.map(|protocol| Box::pin(change_members(protocol)))).await;
 }
@@ -94,7 +95,7 @@ async fn mistakes_are_explained_and_keep_the_voters() {
     refuses(site.node(1).join(true), "delete it").await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_member_that_was_down_is_named_and_can_be_told_later() {
     let site = Site::new(3);
     let (_first, admin) = (site.start(Protocol::Raft, 1).await, site.admin());
@@ -109,7 +110,7 @@ async fn a_member_that_was_down_is_named_and_can_be_told_later() {
     assert_eq!(patient(&third).submit("n".into()).await, Ok(1));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_change_of_the_learners_waits_until_a_quorum_of_zab_has_caught_up() {
     let site = Site::new(4);
     let gates = [(); 3].map(|()| Gate::default());
@@ -144,7 +145,7 @@ async fn a_change_of_the_learners_waits_until_a_quorum_of_zab_has_caught_up() {
     assert_members(&admin, &[1, 2, 3], &[4]).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_backup_of_several_chunks_is_restored_on_every_protocol() {
     let old = Site::new(1);
     let servers = old.found(|builder| builder).await;
@@ -175,7 +176,7 @@ async fn a_backup_of_several_chunks_is_restored_on_every_protocol() {
     join_clusters(PROTOCOLS.map(restore_on)).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn hints_name_added_members_and_omit_removed_ones() {
     let site = Site::new(3);
     let (first, admin) = (site.start(Protocol::Raft, 1).await, site.admin());
@@ -198,7 +199,7 @@ async fn a_change_outlasts_a_leader_that_fails_at_its_start() {
     // The proxy closes the connection at the address of the new node.
     let proxy = Balancer::lacking(&[2], &[site.server(1)]).await;
     let (waits, mut reasons) = futures::channel::mpsc::unbounded();
-    let admin = ClientBuilder::new("orders", format!("1={}", proxy.address));
+    let admin = loopback::remote("orders", format!("1={}", proxy.address));
     let admin = admin.build_admin().unwrap();
     let admin = admin.on_wait(move |why| drop(waits.unbounded_send(why.to_owned())));
     tokio::select! {
@@ -207,7 +208,7 @@ async fn a_change_outlasts_a_leader_that_fails_at_its_start() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_stale_backup_is_not_taken_from_a_removed_node() {
     let site = Site::new(3);
     let servers = site.found(|builder| builder).await;
@@ -231,7 +232,7 @@ async fn a_stale_backup_is_not_taken_from_a_removed_node() {
     assert_eq!(info.node, NodeId(1));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn each_command_is_applied_once_while_every_node_restarts() {
     for protocol in PROTOCOLS {
         let site = Site::new(3);
@@ -264,7 +265,7 @@ async fn each_command_is_applied_once_while_every_node_restarts() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_server_whose_storage_panics_stops_and_frees_its_ports() {
     let site = Site::new(1);
     let panics = |_: &_| std::panic::resume_unwind(Box::new("a bug"));

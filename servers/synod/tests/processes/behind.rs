@@ -1,8 +1,8 @@
 //! Nodes that have not applied the log, are no longer members, or have other lists than the cluster.
 
-use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::Duration;
 
+use futures::channel::oneshot::{Receiver, Sender, channel};
 use futures::future::{join_all, try_join_all};
 use serde::{Deserialize, Serialize};
 use synod::{Admin, NodeId, Protocol, ReadLevel, Server, ServerBuilder};
@@ -25,8 +25,8 @@ struct Gated {
 
 replicated!(Gated, () => u64, () => u64,
     fn apply(&mut self, (): ()) -> u64 {
-        if let Some(gate) = self.gate.as_ref().filter(|_| self.count == 1) {
-            gate.recv().ok();
+        if let Some(gate) = self.gate.take_if(|_| self.count == 1) {
+            synod::test::block_on(gate).ok();
         }
         self.count += 1;
         self.count
@@ -80,8 +80,6 @@ impl Cluster {
     }
 
     async fn add(&self, id: u64) {
-        // A change waits only 10 s for a leader, and 16 nodes on one thread may need longer.
-        synod_testkit::wait::eventually(async || self.admin().leader().await.is_ok()).await;
         let added = self.admin().add_voter(id, self.site.address(id)).await;
         let log = self.log.text();
         assert!(added.is_ok(), "{}: {added:?}\n{log}", self.protocol);
@@ -120,7 +118,7 @@ async fn stale(server: &Server<Gated>) -> Result<u64, synod::RequestError> {
     client.query_at(&(), ReadLevel::Stale).await
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_restarted_follower_is_not_ready_before_it_has_applied_the_log() {
     on_all(|protocol| async move {
         let (cluster, servers) = Cluster::found(protocol).await;
@@ -143,7 +141,7 @@ async fn a_restarted_follower_is_not_ready_before_it_has_applied_the_log() {
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_removed_node_says_so_and_answers_no_stale_query() {
     on_all(|protocol| async move {
         let (cluster, servers) = Cluster::found(protocol).await;
@@ -168,7 +166,7 @@ async fn a_removed_node_says_so_and_answers_no_stale_query() {
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_learner_is_not_promoted_before_it_has_applied_the_log() {
     on_all(|protocol| async move {
         let (cluster, servers) = Cluster::found(protocol).await;
@@ -187,7 +185,7 @@ async fn a_learner_is_not_promoted_before_it_has_applied_the_log() {
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn old_and_new_nodes_start_with_the_list_of_five() {
     on_all(|protocol| async move {
         let (cluster, mut servers) = Cluster::found(protocol).await;
@@ -209,7 +207,7 @@ async fn old_and_new_nodes_start_with_the_list_of_five() {
 
 /// An announcement lags the log, so the members of a cluster with data may answer as node 1 does
 /// here.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_further_node_joins_founders_that_show_no_data_yet() {
     on_all(|protocol| async move {
         let cluster = Cluster::new(protocol);
@@ -225,7 +223,7 @@ async fn a_further_node_joins_founders_that_show_no_data_yet() {
 }
 
 /// A directory of release 0.1.0 has no file `members`, and node 1 alone commits nothing.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_further_node_joins_an_upgraded_cluster_that_has_no_leader_yet() {
     on_all(|protocol| async move {
         let (cluster, servers) = Cluster::found(protocol).await;
@@ -244,7 +242,7 @@ async fn a_further_node_joins_an_upgraded_cluster_that_has_no_leader_yet() {
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_further_node_joins_a_cluster_that_restarts_after_it() {
     on_all(|protocol| async move {
         let (cluster, servers) = Cluster::found(protocol).await;
@@ -262,7 +260,7 @@ async fn a_further_node_joins_a_cluster_that_restarts_after_it() {
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn two_new_nodes_that_do_not_list_each_other_form_a_quorum() {
     on_all(|protocol| async move {
         let (cluster, servers) = Cluster::found(protocol).await;

@@ -10,11 +10,12 @@ use serde::{Deserialize, Serialize};
 use synod::core::NodeId;
 use synod::core::replicated_log::LogLimits;
 use synod::node::stream::{BoxStream, Incoming, Network, TokioTcp};
-use synod::{Client, ClientBuilder, Replicated, RequestError};
+use synod::{Client, Replicated, RequestError};
 
+use crate::loopback;
 use crate::support::{Counters, PATIENCE, Site, assert_says, patient, serve, stop_all};
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_watch_skips_other_changes_and_outlasts_an_outage() {
     let (site, server) = Site::single().await;
     let writer = server.client();
@@ -56,7 +57,7 @@ impl Replicated for Padding {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn requests_of_another_type_or_beyond_the_limits_stop_nothing() {
     let site = Site::new(1);
     let _server = site.node(1).found(true).start(Padding).await.unwrap();
@@ -126,9 +127,9 @@ fn servers_and_clients_run_without_tokio() {
     });
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn watches_are_limited() {
-    let client = ClientBuilder::new("orders", Site::new(1).servers)
+    let client = loopback::remote("orders", Site::new(1).servers)
         .build::<Counters>()
         .unwrap();
     let mut watches = Vec::from_iter((0..2048).map(|_| client.watch("a")));
@@ -140,7 +141,7 @@ async fn watches_are_limited() {
     assert!(futures::poll!(client.watch("a").next()).is_pending());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_command_may_be_as_long_as_the_limit_of_the_log() {
     let limits = || LogLimits {
         command_bytes: 10 << 20,
@@ -188,7 +189,7 @@ impl Network for OneAnswer {
 async fn a_client_connects_to_the_last_address_of_a_name_that_fails() {
     let (site, server) = Site::single().await;
     let network = OneAnswer(Mutex::new(Some(site.server(1).to_string())));
-    let builder = ClientBuilder::new("orders", "1=orders.test:1").network(network);
+    let builder = loopback::remote("orders", "1=orders.test:1").network(network);
     let client = builder.connect::<Counters>().await.unwrap();
     assert_eq!(client.submit("a".into()).await, Ok(1));
 

@@ -66,7 +66,7 @@ fn follower(servers: &[Server<Fake>]) -> usize {
     servers.iter().rposition(follows).unwrap()
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_restart_neither_replays_nor_restores() {
     let restart = async |protocol| {
         let cluster = MemoryCluster::new(3);
@@ -95,7 +95,7 @@ async fn a_restart_neither_replays_nor_restores() {
     join_all(PROTOCOLS.map(restart)).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn waiting_commands_share_one_transaction() {
     let cluster = MemoryCluster::new(1);
     // A comparison would split the batch, and have a commit of its own.
@@ -119,7 +119,7 @@ async fn waiting_commands_share_one_transaction() {
     assert!(disk.count("commit") <= commits + 4);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_commit_writes_only_the_sessions_that_have_changed() {
     let cluster = MemoryCluster::new(1);
     // The entries of a comparison would have commits of their own.
@@ -135,7 +135,7 @@ async fn a_commit_writes_only_the_sessions_that_have_changed() {
     assert!(keys.filter(|key| key[0] == b's').count() > 6);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_retry_after_a_restart_gets_the_first_response() {
     let (cluster, server, disk) = single().await;
     let propose = async |server: &Server<Fake>, command: &SessionCommand| {
@@ -162,12 +162,12 @@ async fn a_retry_after_a_restart_gets_the_first_response() {
     assert_eq!(rows(&server).await, "v1 a b c");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_version_timers_and_the_feed_survive_a_restart_and_reach_a_new_node() {
     let cluster = MemoryCluster::new(1);
     let configure = |node| compacting(node).keep_feed(10_000);
     let (servers, disks) = found(&cluster, |_, node| configure(node)).await;
-    let timer = Command::AddAfter("due".into(), Duration::from_secs(600));
+    let timer = Command::AddAfter("due".into(), Duration::from_secs(60));
     submit(&servers[0], timer.clone()).await;
     servers[0].shutdown().await.unwrap();
 
@@ -187,17 +187,14 @@ async fn the_version_timers_and_the_feed_survive_a_restart_and_reach_a_new_node(
     let second = start(configure(cluster.node(2)), &disk).await;
     assert_eq!((second.cluster_version(), disk.count("restore")), (1, 1));
     second.ready(PATIENCE).await.unwrap();
-    let later = std::time::UNIX_EPOCH.elapsed().unwrap() + Duration::from_secs(700);
-    let time = later.as_millis().try_into().unwrap();
-    let jump = SessionCommand::Open { nonce: 1, time };
-    second.node().propose(jump.to_bytes()).await.unwrap();
+    tokio::time::sleep(Duration::from_secs(60)).await;
     let feed = second.feed(LogIndex(1)).map_ok(|it| it.command).take(4);
     let feed: Vec<_> = soon(feed.try_collect()).await.unwrap();
     assert_eq!(feed, [add("a"), timer, add("b"), add("due")]);
     assert_eq!(rows(&second).await, "v1 a b due");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_database_that_has_lost_transactions_or_everything_catches_up() {
     for has_snapshot in [false, true] {
         let (cluster, mut server, disk) = single().await;
@@ -217,7 +214,7 @@ async fn a_database_that_has_lost_transactions_or_everything_catches_up() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_restore_deletes_the_records_that_the_snapshot_lacks() {
     let (cluster, server, disk) = single().await;
     let timer = |after| Command::AddAfter("due".into(), after);
@@ -236,7 +233,7 @@ async fn a_restore_deletes_the_records_that_the_snapshot_lacks() {
     assert!(!has_timer());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_newer_snapshot_takes_over_the_transaction_of_a_restore() {
     let cluster = MemoryCluster::new(1);
     let (servers, _) = found(&cluster, |_, node| compacting(node)).await;
@@ -265,7 +262,7 @@ async fn a_newer_snapshot_takes_over_the_transaction_of_a_restore() {
     assert_eq!(calls[..5], expected);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_backup_fills_an_empty_database_and_replaces_a_later_one() {
     let root = tempfile::tempdir().unwrap();
     let file = root.path().join("backup");
@@ -287,7 +284,7 @@ async fn a_backup_fills_an_empty_database_and_replaces_a_later_one() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_cluster_is_recovered_from_a_durable_survivor() {
     // The rows after the survivor's snapshot, if it has one.
     let recover = async |after_snapshot: Option<usize>| {

@@ -66,7 +66,7 @@ async fn commands(
     soon(items).await
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn timers_fire_once_after_a_snapshot_and_a_restart_of_all_nodes() {
     on_all(|protocol| async move {
         let cluster = MemoryCluster::new(3);
@@ -77,7 +77,7 @@ async fn timers_fire_once_after_a_snapshot_and_a_restart_of_all_nodes() {
             })
         };
         let servers = start().await.unwrap();
-        let began = SystemTime::now() - Duration::from_millis(1);
+        let began = synod_time::lockstep::system_time() - Duration::from_millis(1);
         let given = [
             hold("renewed", 400_000),
             hold("later", 3_600_000),
@@ -89,7 +89,10 @@ async fn timers_fire_once_after_a_snapshot_and_a_restart_of_all_nodes() {
             servers[0].client().submit(command).await.unwrap();
         }
         let later = servers[0].client().query("later").await.unwrap().unwrap();
-        assert!((began..=SystemTime::now()).contains(&later.1), "{later:?}");
+        assert!(
+            (began..=synod_time::lockstep::system_time()).contains(&later.1),
+            "{later:?}"
+        );
         servers[0].node().snapshot().await.unwrap();
         stop_all(&servers).await;
 
@@ -110,7 +113,7 @@ async fn timers_fire_once_after_a_snapshot_and_a_restart_of_all_nodes() {
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_waiting_timer_writes_nothing_and_the_first_command_after_a_restart_has_the_time() {
     let cluster = MemoryCluster::new(2);
     let start = || cluster.start(|_, node| node.verify_every(None).start(Holds::default()));
@@ -125,7 +128,7 @@ async fn a_waiting_timer_writes_nothing_and_the_first_command_after_a_restart_ha
     assert!(after.last.0 - before.last.0 <= 1 + after.era - before.era);
     stop_all(&servers).await;
 
-    let restarted = SystemTime::now() - Duration::from_millis(100);
+    let restarted = synod_time::lockstep::system_time() - Duration::from_millis(100);
     let _servers = start().await.unwrap();
     client.submit(hold("b", 3_600_000)).await.unwrap();
     let a = client.query("a").await.unwrap().unwrap();
@@ -133,7 +136,7 @@ async fn a_waiting_timer_writes_nothing_and_the_first_command_after_a_restart_ha
     assert!(b.1 >= restarted && a.0 != b.0, "{a:?} {b:?} {restarted:?}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_timer_fires_after_a_restart_without_an_entry_to_replay() {
     on_all(|protocol| async move {
         let cluster = MemoryCluster::new(1);
@@ -154,7 +157,7 @@ async fn a_timer_fires_after_a_restart_without_an_entry_to_replay() {
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_feed_omits_retries_and_reports_what_it_has_dropped() {
     use synod::core::client::{ClientCall, ClientRequest, RequestId};
     let cluster = MemoryCluster::new(1);
@@ -211,7 +214,7 @@ async fn the_feed_omits_retries_and_reports_what_it_has_dropped() {
     assert_eq!(without.feed(next).next().await, Some(Err(FeedError::Off)));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_task_moves_with_the_leadership_and_its_client_is_refused_afterwards() {
     on_all(|protocol| async move {
         let cluster = MemoryCluster::new(3);
@@ -229,12 +232,11 @@ async fn a_task_moves_with_the_leadership_and_its_client_is_refused_afterwards()
                 }
             }));
         }
-        // Under load, a leader may lose its term early.
-        let mut working = async |except| loop {
+        let mut working = async |except| {
             let (id, client, dropped) = soon(tasks.next()).await.unwrap();
-            if id != except && client.submit("run".into()).await.is_ok() {
-                break (id, client, dropped);
-            }
+            assert_ne!(id, except);
+            client.submit("run".into()).await.unwrap();
+            (id, client, dropped)
         };
         let (first, old, dropped) = working(0).await;
         let admin = cluster.client().build_admin().unwrap();
@@ -252,7 +254,7 @@ async fn a_task_moves_with_the_leadership_and_its_client_is_refused_afterwards()
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_work_for_a_leader_ends_with_its_server() {
     let cluster = MemoryCluster::new(1);
     let server = serve(cluster.node(1)).await;
@@ -318,7 +320,7 @@ replicated!(Forgetful, String => (),
     }
 );
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn skipped_fields_survive_a_restore_by_the_hook_and_are_reported_without_it() {
     let (cluster, log) = (MemoryCluster::new(1), Log::default());
     let (sender, sizes) = std::sync::mpsc::channel();
@@ -339,7 +341,7 @@ async fn skipped_fields_survive_a_restore_by_the_hook_and_are_reported_without_i
     log.says(&["Forgetful", "serde skips"]).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_watch_ignores_the_order_of_a_map() {
     #[derive(Default, Serialize, Deserialize)]
     struct Size(u8);

@@ -77,7 +77,7 @@ fn both_releases_read_each_other_until_an_addition_is_used() {
     assert_says(decode::<u8>(b"\x02\x03"), "format");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_downgraded_node_stops_instead_of_diverging() {
     let site = Site::new(1);
     let old = || site.node(1).found(true).start(History::<First>(Vec::new()));
@@ -104,7 +104,7 @@ async fn a_downgraded_node_stops_instead_of_diverging() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_unreadable_snapshot_does_not_replace_the_log() {
     /// The field lacks `default`.
     #[derive(Serialize, Deserialize)]
@@ -256,7 +256,7 @@ fn payments(items: u32, tip: Option<u8>) -> [bytes::Bytes; 4] {
     all.map(|it| encode(&it).unwrap())
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_rollout_without_a_version_admits_only_commands_that_all_read_alike() {
     let cluster = MemoryCluster::new(3);
     let old = futures::future::join_all([1, 2, 3].map(|id| old::start(&cluster, id))).await;
@@ -397,7 +397,7 @@ fn a_hung_member_of_another_build_does_not_stop_the_writes() {
     hung.block_on(eventually(is_asked));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_command_keeps_its_bytes_for_a_rollback() {
     let cluster = MemoryCluster::new(1);
     let node = cluster.node(1).verify_every(None);
@@ -413,7 +413,7 @@ async fn a_command_keeps_its_bytes_for_a_rollback() {
     assert_eq!(server.client().query(&()).await, Ok(1));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_deep_command_is_refused_and_a_deep_state_is_reported_with_its_cure() {
     #[derive(Default, Serialize, Deserialize)]
     struct Tree(Vec<Self>);

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 use synod::encoding::{self, EncodingError};
 use synod::{Event, NodeId, Server, ServerBuilder};
 use synod_testkit::wait::eventually;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use crate::support::{PATIENCE, Site, all_ready, on_each_log, replicated};
 
@@ -59,7 +59,7 @@ replicated!(Slow, u64 => u64,
         };
         let commands = probe.commands.load(SeqCst);
         probe.freezes.lock().unwrap().insert(commands, Instant::now());
-        std::thread::sleep(FREEZE);
+        synod::test::block_on(sleep(FREEZE));
         wait_while(&probe.is_held);
         Ok(digest + u64::from(probe.is_wrong.load(SeqCst)))
     }
@@ -67,7 +67,7 @@ replicated!(Slow, u64 => u64,
 
 fn wait_while(flag: &AtomicBool) {
     while flag.load(SeqCst) {
-        std::thread::sleep(Duration::from_millis(5));
+        synod::test::block_on(sleep(Duration::from_millis(5)));
     }
 }
 
@@ -92,7 +92,7 @@ async fn found(
     (servers, probes)
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_followers_serve_the_clients_while_the_leader_freezes_its_state() {
     on_each_log(async |protocol| {
         let site = Site::new(3);
@@ -139,7 +139,7 @@ async fn the_followers_serve_the_clients_while_the_leader_freezes_its_state() {
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_nodes_take_their_snapshots_one_after_another() {
     const EVERY: u64 = 50;
     let site = Site::new(3);
@@ -166,7 +166,7 @@ async fn the_nodes_take_their_snapshots_one_after_another() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_regular_comparison_spares_one_node_unless_the_others_differ() {
     let site = Site::new(3);
     let minorities = Arc::new(Mutex::new(Vec::new()));
@@ -189,7 +189,7 @@ async fn a_regular_comparison_spares_one_node_unless_the_others_differ() {
     };
     let client = site.client::<Slow>().await;
     let write_until = async |holds: &dyn Fn() -> bool| {
-        // The comparisons are 200 freezes apart, and a busy machine lengthens each freeze.
+        // The comparisons are 200 freezes apart.
         let end = Instant::now() + Duration::from_secs(600);
         while !holds() {
             assert!(Instant::now() < end, "no such comparison has come");

@@ -40,7 +40,7 @@ async fn reports(events: &mut Events, is_wanted: fn(&NodeEvent) -> bool) {
     assert!(soon(wanted).await);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_small_state_takes_little_space_with_the_default_settings() {
     let site = Site::new(1);
     let servers = site.found(|builder| builder).await;
@@ -54,7 +54,7 @@ async fn a_small_state_takes_little_space_with_the_default_settings() {
     assert_eq!(servers[0].node().metrics().snapshots, 2);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_explicit_retention_keeps_its_entries() {
     use synod::node::synod_core::replicated_log::LogLimits;
     let limits = LogLimits {
@@ -118,12 +118,12 @@ async fn keeps_within_its_limit(protocol: Protocol) {
     assert_eq!(client.submit(key).await, Ok(121));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn every_protocol_keeps_within_its_limit_and_refuses_commands_until_there_is_room() {
     join_clusters(PROTOCOLS.map(keeps_within_its_limit)).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_leader_whose_disk_alone_is_full_hands_over() {
     let site = Site::new(3);
     let servers = site.found(limited).await;
@@ -135,7 +135,7 @@ async fn a_leader_whose_disk_alone_is_full_hands_over() {
     assert_eq!(servers[0].client().submit("n".into()).await, Ok(1));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_state_that_is_too_large_takes_commands_again_without_the_margin() {
     let site = Site::new(1);
     let server = site.found(limited).await.remove(0);
@@ -232,7 +232,7 @@ fn enlarged(builder: ServerBuilder) -> ServerBuilder {
     builder.wal(WalConfig::builder().limit_bytes(4 * LIMIT).build().unwrap())
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_full_cluster_is_shrunk_by_a_leader_without_a_margin() {
     join_clusters(PROTOCOLS.map(async |protocol| {
         let mut cluster = Outgrown::new(protocol).await;
@@ -264,7 +264,7 @@ async fn a_full_cluster_is_shrunk_by_a_leader_without_a_margin() {
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_full_cluster_takes_a_rolling_restart_with_a_higher_limit() {
     join_clusters(PROTOCOLS.map(async |protocol| {
         let mut cluster = Outgrown::new(protocol).await;
@@ -278,7 +278,7 @@ async fn a_full_cluster_takes_a_rolling_restart_with_a_higher_limit() {
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_node_of_a_full_cluster_is_replaced_by_one_with_a_larger_volume() {
     join_clusters(PROTOCOLS.map(async |protocol| {
         let cluster = Outgrown::new(protocol).await;
@@ -293,7 +293,7 @@ async fn a_node_of_a_full_cluster_is_replaced_by_one_with_a_larger_volume() {
 }
 
 /// The limit leaves more than 1 MiB beside the state.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_node_that_accepts_commands_on_a_full_disk_takes_deletions() {
     let site = Site::new(1);
     let node = enlarged(site.node(1)).node(|node| node.accept_on_full_disk(true));
@@ -310,7 +310,7 @@ async fn a_node_that_accepts_commands_on_a_full_disk_takes_deletions() {
     eventually(async || server.node().metrics().disk_full == 0).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_volume_of_the_advised_size_refuses_no_command() {
     const KEYS: u64 = 40;
     const BYTES: usize = 500_000;
@@ -334,7 +334,7 @@ fn fill_disk(site: &Site, name: &str) -> String {
     format!("cannot write {file:?}: No space left on device")
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux's /dev/full")]
 async fn a_start_that_cannot_store_the_name_can_be_repeated() {
     let site = Site::new(1);
@@ -354,7 +354,7 @@ async fn a_start_that_cannot_store_the_name_can_be_repeated() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs Linux's /dev/full")]
 async fn an_address_that_cannot_be_stored_adds_no_member_and_keeps_the_others() {
     let (site, _server) = Site::single().await;
@@ -372,7 +372,7 @@ async fn an_address_that_cannot_be_stored_adds_no_member_and_keeps_the_others() 
     assert_eq!(stored(), format!("{before}3={third}\n"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_full_disk_is_an_outage_for_a_store() {
     let site = Site::new(1);
     let builder = limited(site.node(1).found(true));

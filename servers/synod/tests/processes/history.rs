@@ -1,6 +1,6 @@
 //! The check of a replay against the comparisons in the log.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::future::try_join_all;
@@ -9,6 +9,7 @@ use synod::core::Status;
 use synod::test::MemoryCluster;
 use synod::{Divergence, FailureKind, LogIndex, Replicated, Server};
 use synod_testkit::wait::eventually;
+use tokio::time::Instant;
 
 use crate::durable::{add, submit};
 use crate::fake::Disk;
@@ -77,7 +78,7 @@ async fn fees<const VERSION: u32>(server: &Server<Till<VERSION>>) -> Result<u64,
     Err(why.rsplit(['(', ')']).nth(1).unwrap().parse().unwrap())
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_changed_effect_stops_a_killed_node_before_it_answers_feeds_or_takes_a_snapshot() {
     on_all(|protocol| async move {
         let cluster = MemoryCluster::new(3);
@@ -106,7 +107,7 @@ async fn a_changed_effect_stops_a_killed_node_before_it_answers_feeds_or_takes_a
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_cluster_that_restarts_at_once_stops_until_the_change_is_accepted() {
     let (cluster, old) = paid(3).await;
     try_join_all(old.iter().map(Server::shutdown))
@@ -127,8 +128,7 @@ async fn a_cluster_that_restarts_at_once_stops_until_the_change_is_accepted() {
 }
 
 /// Stops all nodes, and expects their replay to notice a changed effect of the last command.
-/// Returns `false` if a stall has used up the time for the checkpoint.
-async fn stop_during_digests(has_earlier_comparison: bool) -> bool {
+async fn stop_during_digests(has_earlier_comparison: bool) {
     let cluster = MemoryCluster::new(3);
     let disks = [(); 3].map(|()| Disk::default());
     // A shutdown waits at most this long for its checkpoint, and only if it knows a leader.
@@ -159,7 +159,6 @@ async fn stop_during_digests(has_earlier_comparison: bool) -> bool {
     tokio::join!(submit(&old[0], add("b")), change_effect);
     all_ready(&old).await;
 
-    let began = Instant::now();
     let end_digests = async {
         for disk in &disks {
             tokio::time::sleep(limit / 10).await;
@@ -168,29 +167,21 @@ async fn stop_during_digests(has_earlier_comparison: bool) -> bool {
     };
     let stop = try_join_all(old.iter().map(Server::shutdown));
     tokio::join!(stop, end_digests).0.unwrap();
-    let took = began.elapsed();
 
     let start = |id| cluster.node(id).start_durable(Disk::default().open());
     let rebuilt = try_join_all([1, 2, 3].map(start)).await.unwrap();
     let stopped = futures::future::select_all(rebuilt.iter().map(|it| Box::pin(it.stopped())));
-    tokio::select! {
-        (why, ..) = soon(stopped) => assert_says(why, REFUSAL),
-        Ok(()) = rebuilt[0].ready(PATIENCE) => {
-            assert!(took >= limit, "no checkpoint: {took:?}, {has_earlier_comparison}");
-            return false;
-        }
-    }
-    true
+    assert_says(soon(stopped).await.0, REFUSAL);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn nodes_that_stop_at_once_wait_for_a_slow_digest() {
     for has_earlier_comparison in [false, true] {
-        eventually(async || stop_during_digests(has_earlier_comparison).await).await;
+        stop_during_digests(has_earlier_comparison).await;
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_pause_leaves_a_checkpoint_for_a_single_node_and_a_new_one() {
     let (cluster, old) = paid(1).await;
     let has_verdict = |status: &Status| status.applied >= old[0].client().token().0.plus(2);
@@ -206,7 +197,7 @@ async fn a_pause_leaves_a_checkpoint_for_a_single_node_and_a_new_one() {
     assert_eq!(fees(&learner).await, Err(entry));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn another_state_under_another_version_is_a_warning() {
     let (cluster, old) = paid(1).await;
     old[0].shutdown().await.unwrap();
@@ -216,7 +207,7 @@ async fn another_state_under_another_version_is_a_warning() {
     log.says(&["has another state", "than version 0"]).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_database_that_was_rebuilt_differently_stays_refused() {
     let cluster = MemoryCluster::new(1);
     let start = |disk: &Disk| cluster.node(1).start_durable(disk.open());
@@ -239,7 +230,7 @@ async fn a_database_that_was_rebuilt_differently_stays_refused() {
     start(&first).await.unwrap().ready(PATIENCE).await.unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_replay_waits_for_the_comparison_that_keeps_its_peers_busy() {
     let cluster = MemoryCluster::new(3);
     let disks = [(); 3].map(|()| Disk::default());
@@ -276,7 +267,7 @@ async fn a_replay_waits_for_the_comparison_that_keeps_its_peers_busy() {
     assert_says(soon(rebuilt.stopped()).await, REFUSAL);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_database_that_continues_from_its_file_is_compared_before_it_answers() {
     let cluster = MemoryCluster::new(3);
     let disks = [(); 3].map(|()| Disk::default());
@@ -300,7 +291,7 @@ async fn a_database_that_continues_from_its_file_is_compared_before_it_answers()
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_difference_between_builds_names_the_version_and_is_repaired_only_after_a_rollback() {
     let (cluster, old) = paid(3).await;
     old[2].node().snapshot().await.unwrap();
@@ -320,7 +311,7 @@ async fn a_difference_between_builds_names_the_version_and_is_repaired_only_afte
     assert_eq!(fees(&again).await, Ok(40));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_shutdown_leaves_a_checkpoint_beside_a_witness() {
     let cluster = MemoryCluster::new(3);
     let node = |id| cluster.node(id).raft(move |raft| raft.witness(id == 3));

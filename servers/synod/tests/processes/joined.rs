@@ -60,7 +60,7 @@ async fn found(protocol: Protocol) -> (MemoryCluster, Vec<Server<List>>, Client<
     (cluster, servers, client)
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn each_of_many_concurrent_commands_has_its_own_entry_and_result() {
     let (_cluster, servers, remote) = found(Protocol::Raft).await;
     let mut expected = Vec::new();
@@ -95,7 +95,7 @@ async fn each_of_many_concurrent_commands_has_its_own_entry_and_result() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_order_holds_across_changes_of_the_leader() {
     let run = async |protocol, is_remote| {
         let (cluster, servers, remote) = found(protocol).await;
@@ -128,7 +128,7 @@ async fn the_order_holds_across_changes_of_the_leader() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn after_a_refusal_no_later_command_is_applied() {
     let (_cluster, _servers, client) = found(Protocol::Raft).await;
     let mut input = (0..).map(|it| push(if it == 500 { INVALID } else { it }));
@@ -143,7 +143,7 @@ async fn after_a_refusal_no_later_command_is_applied() {
     assert_eq!(client.query(&()).await.unwrap(), Vec::from_iter(0..500));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_refusal_stays_certain_after_a_former_leader_has_rejected_its_batch() {
     let cluster = MemoryCluster::new(2);
     let started = cluster.start(|_, node| {
@@ -170,7 +170,7 @@ async fn a_refusal_stays_certain_after_a_former_leader_has_rejected_its_batch() 
     assert_says(results.next().await.unwrap(), "invalid");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn after_an_outage_the_results_tell_where_to_go_on() {
     let (cluster, _servers, client) = found(Protocol::Raft).await;
     let hasty = client.with_timeout(Duration::from_secs(3));
@@ -196,7 +196,7 @@ async fn after_an_outage_the_results_tell_where_to_go_on() {
     assert_eq!(list, Vec::from_iter(0..list.len() as u32));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_result_does_not_wait_for_the_next_command() {
     let (_cluster, _servers, client) = found(Protocol::Raft).await;
     let input = stream::iter([1, 2].map(push)).chain(stream::pending());
@@ -204,7 +204,7 @@ async fn a_result_does_not_wait_for_the_next_command() {
     assert_eq!(soon(results).await.unwrap().len(), 2);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn long_results_narrow_the_window() {
     let (_cluster, servers, _) = found(Protocol::Raft).await;
     let mut input = (0..).map(|number| (number, 64 << 10, Bytes::new()));
@@ -214,7 +214,7 @@ async fn long_results_narrow_the_window() {
     assert!(input.next().unwrap().0 <= 108);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_error_names_the_limit_that_applies() {
     let (_cluster, servers, remote) = found(Protocol::Raft).await;
     for (client, length) in [
@@ -237,7 +237,7 @@ async fn an_error_names_the_limit_that_applies() {
 /// A state whose query with `true` waits until the test drops the sender.
 #[derive(Clone)]
 struct Slow(
-    std::sync::Arc<std::sync::Mutex<std::sync::mpsc::Receiver<()>>>,
+    futures::future::Shared<futures::channel::oneshot::Receiver<()>>,
     std::sync::mpsc::Sender<()>,
 );
 
@@ -268,7 +268,7 @@ impl Durable for Slow {
     fn query(&self, is_slow: &bool) -> Result<()> {
         if *is_slow {
             self.1.send(())?;
-            _ = self.0.lock().unwrap().recv();
+            _ = synod::test::block_on(self.0.clone());
         }
         Ok(())
     }
@@ -291,13 +291,15 @@ impl Durable for Slow {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_slow_query_delays_none_that_travels_with_it_and_runs_once() {
     for is_remote in [true, false] {
-        let ((gate, closed), (begins, begun)) =
-            (std::sync::mpsc::channel(), std::sync::mpsc::channel());
+        let ((gate, closed), (begins, begun)) = (
+            futures::channel::oneshot::channel(),
+            std::sync::mpsc::channel(),
+        );
         let cluster = MemoryCluster::new(1);
-        let state = Slow(std::sync::Arc::new(closed.into()), begins);
+        let state = Slow(futures::FutureExt::shared(closed), begins);
         let server = soon(cluster.node(1).start_durable(state)).await.unwrap();
         let remote = cluster.client().build::<Slow>().unwrap();
         let client = if is_remote { remote } else { server.client() }.with_timeout(PATIENCE);

@@ -26,7 +26,7 @@ async fn start(site: &Site, found: bool) -> Vec<LimitService> {
     try_join_all(site.peers.keys().map(start)).await.unwrap()
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn clients_with_any_clocks_share_a_quota_that_survives_a_restart() {
     let site = Site::new(3);
     let services = start(&site, true).await;
@@ -49,7 +49,7 @@ async fn clients_with_any_clocks_share_a_quota_that_survives_a_restart() {
     assert_says(clients[1].check("ada").await, "retry in");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_leader_advances_the_time_for_clients_that_make_one_request() {
     let site = Site::new(1);
     let services = start(&site, true).await;
@@ -60,7 +60,7 @@ async fn the_leader_advances_the_time_for_clients_that_make_one_request() {
     eventually(async || services[0].server().client().query(&()).await == Ok(0)).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_leader_without_a_quorum_reports_its_ticks() {
     let capture = Capture::start();
     let site = Site::new(2);
@@ -71,7 +71,7 @@ async fn a_leader_without_a_quorum_reports_its_ticks() {
     capture.assert_outage("limit_ticks");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_idle_client_does_not_refill_the_keys_of_a_new_one() {
     let (site, clock, quota) = (Site::new(1), ManualClock::new(), Quota::per_hour(1));
     let _services = start(&site, true).await;
@@ -85,7 +85,7 @@ async fn an_idle_client_does_not_refill_the_keys_of_a_new_one() {
     idle.check("ada").await.unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_cluster_of_another_service_is_named() {
     let (site, _server) = Site::single().await;
     let client = limiter(&site, Quota::per_hour(1), TokioClock::new()).await;
@@ -114,7 +114,7 @@ fn commands_and_snapshots_keep_their_format() {
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_client_with_a_broken_clock_does_not_use_up_the_time() {
     let (site, broken, quota) = (Site::new(1), ManualClock::new(), Quota::per_hour(1));
     let _services = start(&site, true).await;

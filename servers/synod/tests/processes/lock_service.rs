@@ -2,7 +2,7 @@
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::future::join_all;
 use futures::{FutureExt as _, StreamExt as _};
@@ -20,8 +20,8 @@ use synod::test::MemoryCluster;
 use synod::{Protocol, Server, ServerBuilder};
 use synod_testkit::capture::Capture;
 use synod_testkit::wait::eventually;
-use tokio::runtime::{Builder, Runtime};
-use tokio::time::sleep;
+use tokio::runtime::{Builder, Handle, Runtime};
+use tokio::time::{Instant, sleep};
 
 use crate::faults::{Gate, gated};
 use crate::support::{
@@ -30,7 +30,7 @@ use crate::support::{
 
 const LONG: Duration = Duration::from_secs(600);
 
-/// A server on a runtime of its own. Dropping it kills the server, without a hand-over.
+/// A server. On the wall clock it has a runtime of its own, so a drop kills it without a hand-over.
 struct Process {
     runtime: Option<Runtime>,
     service: LockService,
@@ -39,20 +39,21 @@ struct Process {
 impl Process {
     async fn start(builder: ServerBuilder) -> Self {
         let mut runtime = Builder::new_multi_thread();
-        let runtime = runtime.worker_threads(1).enable_all().build().unwrap();
-        let start = runtime.spawn(LockService::start(builder));
+        let own = || runtime.worker_threads(1).enable_all().build().unwrap();
+        let runtime = (!crate::loopback::is_virtual()).then(own);
+        let handle = runtime
+            .as_ref()
+            .map_or_else(Handle::current, |it| it.handle().clone());
+        let start = handle.spawn(LockService::start(builder));
         let service = start.await.unwrap().unwrap();
         service.server().ready(PATIENCE).await.unwrap();
-        Self {
-            runtime: Some(runtime),
-            service,
-        }
+        Self { runtime, service }
     }
 }
 
 impl Drop for Process {
     fn drop(&mut self) {
-        self.runtime.take().unwrap().shutdown_background();
+        self.runtime.take().map(Runtime::shutdown_background);
     }
 }
 
@@ -118,7 +119,7 @@ async fn all_protocols_conform_in_process_and_over_tcp() {
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_release_wakes_only_the_first_waiter() {
     let (site, nodes) = found(3, Protocol::Raft).await;
     let clients = [
@@ -143,7 +144,7 @@ async fn a_release_wakes_only_the_first_waiter() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_release_hands_over_and_the_server_pushes_the_token() {
     let (site, nodes) = found(1, Protocol::Raft).await;
     let local = nodes[0].service.backend();
@@ -168,7 +169,7 @@ async fn a_release_hands_over_and_the_server_pushes_the_token() {
     assert_eq!(acquire(&remote, 39, LONG).await, Some(token));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn batches_begin_with_the_last_member_and_an_earlier_server_then_stops() {
     let cluster = MemoryCluster::new(3);
     let node = |id| cluster.node(id).found(true);
@@ -207,7 +208,7 @@ async fn batches_begin_with_the_last_member_and_an_earlier_server_then_stops() {
     assert_says(soon(stopped).await, "and this node has version 0");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_witness_does_not_delay_batches() {
     let cluster = MemoryCluster::new(3);
     let start = |id| {
@@ -248,7 +249,7 @@ async fn an_upgraded_cluster_refuses_a_peer_of_the_first_release() {
     assert!(refuses_its_version());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_batch_above_the_limit_of_the_log_is_sent_in_parts() {
     let limits = LogLimits {
         command_bytes: 150,
@@ -340,7 +341,7 @@ async fn a_client_on_its_own_thread_does_not_need_the_runtime_that_created_it() 
     thread.join().unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_leader_without_a_quorum_reports_its_ticks() {
     let capture = Capture::start();
     let site = Site::new(2);

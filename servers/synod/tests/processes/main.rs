@@ -6,6 +6,7 @@
 mod admin;
 mod balancer;
 mod behind;
+mod cables;
 mod clients;
 mod discovery;
 mod durable;
@@ -20,6 +21,8 @@ mod history;
 mod joined;
 mod limit_service;
 mod lock_service;
+#[path = "../it/loopback.rs"]
+mod loopback;
 mod messages;
 mod mistakes;
 mod named;

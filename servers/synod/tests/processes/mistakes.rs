@@ -18,6 +18,7 @@ use synod_testkit::capture::Capture;
 use synod_testkit::wait::eventually;
 use tokio::time::timeout;
 
+use crate::loopback;
 use crate::messages::copy;
 use crate::pods::Pods;
 use crate::support::{
@@ -25,7 +26,7 @@ use crate::support::{
     on_each_log, open_locks, patient, serve, soon, stop_all, wait_for,
 };
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn pods_that_are_told_to_join_found_nothing_and_are_restored_and_replaced() {
     on_each_log(|protocol| async move {
         let mut pods = Pods::with_data(protocol).await;
@@ -61,7 +62,7 @@ async fn pods_that_are_told_to_join_found_nothing_and_are_restored_and_replaced(
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_client_and_each_watch_report_a_new_cluster_once() {
     let capture = Capture::start();
     on_each_log(|protocol| async move {
@@ -96,7 +97,7 @@ async fn a_client_and_each_watch_report_a_new_cluster_once() {
     assert_eq!(capture.count("which has none of its data"), 3);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_client_from_before_the_founding_reports_a_new_cluster() {
     on_each_log(|protocol| async move {
         for watches_first in [false, true] {
@@ -155,7 +156,7 @@ async fn a_store_and_locks_report_a_new_cluster() {
     tokio::join!(store, locks);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 #[cfg_attr(windows, ignore = "Windows cannot move a directory with open files")]
 async fn the_others_go_on_without_a_leader_whose_directory_is_gone_until_it_returns() {
     on_each_log(|protocol| async move {
@@ -186,7 +187,7 @@ async fn the_others_go_on_without_a_leader_whose_directory_is_gone_until_it_retu
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn nodes_whose_directories_are_all_gone_acknowledge_nothing_and_give_a_backup() {
     on_each_log(|protocol| async move {
         let site = Site::new(3);
@@ -201,13 +202,7 @@ async fn nodes_whose_directories_are_all_gone_acknowledge_nothing_and_give_a_bac
             eventually(async || server.node().metrics().disk_damaged == 1).await;
         }
         let hasty = servers[0].client().with_timeout(Duration::from_secs(1));
-        let mut refusal = hasty.submit("a".into()).await.unwrap_err();
-        // The time-out may fall into an attempt, whose outcome is then unknown.
-        for _ in 0..3 {
-            if refusal.may_have_effect() {
-                refusal = hasty.submit("a".into()).await.unwrap_err();
-            }
-        }
+        let refusal = hasty.submit("a".into()).await.unwrap_err();
         assert!(!refusal.may_have_effect(), "{refusal}");
 
         servers[0].shutdown().await.unwrap();
@@ -238,7 +233,7 @@ async fn move_far(site: &Site, id: u64) -> PathBuf {
     aside
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 #[cfg_attr(windows, ignore = "a removed file may keep its name on Windows")]
 async fn a_backup_has_the_writes_that_a_returned_copy_lacks_although_a_snapshot_was_due() {
     let case = async |protocol, nodes| {
@@ -287,7 +282,7 @@ async fn a_backup_has_the_writes_that_a_returned_copy_lacks_although_a_snapshot_
     on_each_log(|protocol| case(protocol, 3)).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 #[cfg_attr(windows, ignore = "a removed file may keep its name on Windows")]
 async fn a_leader_whose_directory_returns_as_an_exact_copy_is_replaced() {
     on_each_log(|protocol| async move {
@@ -312,7 +307,7 @@ async fn a_leader_whose_directory_returns_as_an_exact_copy_is_replaced() {
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_old_volume_does_not_displace_its_replacement() {
     on_each_log(|protocol| async move {
         let mut pods = Pods::with_data(protocol).await;
@@ -343,11 +338,11 @@ async fn an_old_volume_does_not_displace_its_replacement() {
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_recovery_waits_for_pods_that_return_at_new_addresses_and_clients_follow_it() {
     let mut pods = Pods::with_data(Protocol::Raft).await;
     let survivor = pods.ready(2).await.node().node().0;
-    let remote = synod::ClientBuilder::new("orders", &pods.addresses[2][1]);
+    let remote = loopback::remote("orders", &pods.addresses[2][1]);
     let client = remote.connect::<Counters>().await.unwrap();
     assert_eq!(client.query("a").await, Ok(1));
     for k in 0..2 {
@@ -369,7 +364,7 @@ async fn a_recovery_waits_for_pods_that_return_at_new_addresses_and_clients_foll
     assert_eq!(client.with_timeout(PATIENCE).query("a").await, Ok(1));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_operator_decides_whether_a_recovery_applies_the_commands_of_a_former_leader() {
     for applies in [false, true] {
         let mut pods = Pods::with_data(Protocol::MultiPaxos).await;
@@ -399,7 +394,7 @@ async fn the_operator_decides_whether_a_recovery_applies_the_commands_of_a_forme
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_restore_names_another_protocol_and_leaves_its_files_to_the_owner_of_their_parent() {
     let (site, log) = (Site::new(1), crate::pods::Log::default());
     let servers = site.found(|it| it.protocol(Protocol::Zab)).await;

@@ -11,7 +11,7 @@ use crate::support::{
     on_each_log, patient, refuses, serve,
 };
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn pods_found_when_all_are_present_and_replace_lost_volumes() {
     on_all(|protocol| async move {
         let mut pods = Pods::new(protocol);
@@ -44,7 +44,7 @@ async fn pods_found_when_all_are_present_and_replace_lost_volumes() {
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn two_empty_pods_wait_beside_the_third_and_found_when_it_is_empty_too() {
     let mut pods = Pods::with_data(Protocol::Raft).await;
     pods.empty(0).await;
@@ -64,7 +64,7 @@ async fn two_empty_pods_wait_beside_the_third_and_found_when_it_is_empty_too() {
     assert_eq!(pods.ready(0).await.client().submit("a".into()).await, Ok(1));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_lost_log_makes_a_new_node_even_if_the_other_files_remain() {
     let mut pods = Pods::with_data(Protocol::Raft).await;
     let former = pods.ready(1).await.node().node();
@@ -78,7 +78,7 @@ async fn a_lost_log_makes_a_new_node_even_if_the_other_files_remain() {
     assert_ne!(pods.started(1).await.node().node(), former);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn two_pods_that_have_moved_find_each_other_with_outdated_lists() {
     let mut pods = Pods::with_data(Protocol::Raft).await;
     pods.stop(1).await;
@@ -96,7 +96,7 @@ async fn two_pods_that_have_moved_find_each_other_with_outdated_lists() {
     assert_eq!(pods.ready(1).await.client().submit("a".into()).await, Ok(2));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn two_pods_that_move_in_turn_find_each_other() {
     let mut pods = Pods::new(Protocol::Raft);
     pods.listed = 2;
@@ -148,7 +148,7 @@ async fn a_pod_links_to_a_new_member_while_the_write_of_its_card_hangs() {
     pods.ready(0).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn bad_names_and_the_directory_of_another_pod_are_refused() {
     let mut pods = Pods::with_data(Protocol::Raft).await;
     pods.stop(0).await;
@@ -166,7 +166,7 @@ async fn bad_names_and_the_directory_of_another_pod_are_refused() {
     refuses(misplaced, "it belongs to the node p0, not p1").await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_numbered_cluster_takes_names_at_a_restart() {
     let (site, mut pods) = (Site::new(3), Pods::new(Protocol::Raft));
     for (k, address) in site.peers.values().enumerate() {
@@ -188,7 +188,7 @@ async fn a_numbered_cluster_takes_names_at_a_restart() {
     assert_eq!(pods.ready(0).await.client().query("a").await, Ok(1));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn two_emptied_numbered_nodes_found_nothing_beside_the_third() {
     on_all(|protocol| async move {
         let (site, log) = (Site::new(3), Log::default());
@@ -223,7 +223,7 @@ async fn two_emptied_numbered_nodes_found_nothing_beside_the_third() {
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn one_call_recovers_from_the_survivor_of_two_lost_volumes() {
     on_all(|protocol| async move {
         let mut pods = Pods::with_data(protocol).await;
@@ -255,7 +255,7 @@ async fn recovering(protocol: Protocol) -> Pods {
     pods
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn all_pods_vote_once_they_are_ready_after_a_recovery() {
     for protocol in PROTOCOLS {
         let mut pods = recovering(protocol).await;
@@ -313,7 +313,7 @@ async fn a_withdrawn_recovery_keeps_the_writes_that_the_survivor_lacks() {
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_emptied_pod_is_a_learner_and_not_ready_until_one_call_replaces_its_former_self() {
     let mut pods = Pods::without_replacement().await;
     pods.empty(1).await;
@@ -328,7 +328,7 @@ async fn an_emptied_pod_is_a_learner_and_not_ready_until_one_call_replaces_its_f
     pods.votes(1, 3).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn three_emptied_pods_found_nothing_while_a_pod_beyond_their_list_has_data() {
     let mut pods = Pods::with_data(Protocol::Raft).await;
     pods.listed = 4;
@@ -348,7 +348,7 @@ async fn three_emptied_pods_found_nothing_while_a_pod_beyond_their_list_has_data
     assert!(pods.starting.values().all(|start| !start.is_finished()));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_node_forgets_the_members_to_which_a_wrong_list_has_led_it() {
     let (wrong, right, log) = (Site::new(1), Site::new(2), Log::default());
     let other = wrong.found(|builder| builder).await.remove(0);
@@ -369,7 +369,7 @@ async fn a_node_forgets_the_members_to_which_a_wrong_list_has_led_it() {
     second.ready(PATIENCE).await.unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_learner_that_has_not_replaced_its_former_self_can_be_the_survivor() {
     let mut pods = Pods::without_replacement().await;
     assert_eq!(pods.ready(0).await.client().submit("a".into()).await, Ok(1));
@@ -388,7 +388,7 @@ async fn a_learner_that_has_not_replaced_its_former_self_can_be_the_survivor() {
     assert_eq!(pods.ready(2).await.client().query("a").await, Ok(1));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_witness_is_no_survivor() {
     let mut pods = Pods::new(Protocol::Raft);
     (0..2).for_each(|k| pods.start(k));

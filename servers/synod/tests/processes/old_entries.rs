@@ -93,7 +93,7 @@ impl Trial {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_new_node_needs_no_code_from_before_an_upgrade() {
     on_each_log(|protocol| async move {
         let trial = Trial(MemoryCluster::named(3), protocol);
@@ -108,7 +108,7 @@ async fn a_new_node_needs_no_code_from_before_an_upgrade() {
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_new_node_does_not_meet_a_skipped_entry() {
     on_each_log(|protocol| async move {
         let trial = Trial(MemoryCluster::named(3), protocol);
@@ -134,7 +134,7 @@ async fn a_new_node_does_not_meet_a_skipped_entry() {
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_witness_keeps_no_entry_from_before_an_upgrade() {
     async fn start<S: Replicated + Default>(trial: &Trial) -> Vec<Server<S>> {
         let node = |number| trial.node(number).raft(move |it| it.witness(number == 3));

@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
-use synod::{Admin, ClientBuilder, Protocol, Replicated, Server, ServerBuilder};
+use synod::{Admin, Protocol, Replicated, Server, ServerBuilder};
 use synod_testkit::open_files::reserve_clusters;
 use synod_testkit::wait::eventually;
 use tempfile::TempDir;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
+use crate::loopback;
 use crate::own_io::equip;
 use crate::support::{Counters, PATIENCE, free_address};
 
@@ -116,7 +117,7 @@ impl Pods {
     }
 
     pub(crate) fn admin(&self, k: usize) -> Admin {
-        let builder = ClientBuilder::new("orders", &self.addresses[k][1]);
+        let builder = loopback::remote("orders", &self.addresses[k][1]);
         builder.build_admin().unwrap()
     }
 

@@ -2,7 +2,7 @@
 
 mod restores;
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::future::join_all;
@@ -19,6 +19,7 @@ use synod::{
 };
 use synod_testkit::capture::Capture;
 use synod_testkit::wait::eventually;
+use tokio::time::Instant;
 
 use crate::fake::{Command, Disk};
 use crate::support::{
@@ -84,7 +85,7 @@ async fn assert_filled(client: &Client<impl Api>) {
     assert_eq!(limiter.stats().outages, 0);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_services_reach_a_new_node_by_a_snapshot_and_outlast_a_restart() {
     on_each_log(|protocol| async move {
         let cluster = MemoryCluster::named(3);
@@ -117,7 +118,24 @@ async fn the_services_reach_a_new_node_by_a_snapshot_and_outlast_a_restart() {
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
+async fn a_witness_refuses_no_service_that_has_started() {
+    let cluster = MemoryCluster::new(3);
+    let servers =
+        join_all([1, 2, 3].map(|id| serve(with_all(cluster.node(id)).witness(id == 3)))).await;
+    let fence = fill(&patient(&servers[0])).await;
+    stop_all(&servers).await;
+    let servers = join_all([1, 2, 3].map(|id| serve(cluster.node(id).witness(id == 3)))).await;
+    all_ready(&servers).await;
+
+    // A refusal would keep a remote client from asking a replica.
+    let answer = servers[2].client().store().read("k").await;
+    assert_says(answer, "no answer within");
+    let remote = cluster.client().build::<Counters>().unwrap();
+    assert_eq!(remote.submit_fenced(&fence, "a".into()).await, Ok(1));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_fenced_command_is_applied_only_while_its_grant_holds() {
     on_all(|protocol| async move {
         let site = Site::new(3);
@@ -162,7 +180,7 @@ async fn a_fenced_command_is_applied_only_while_its_grant_holds() {
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_database_has_the_services_after_each_commit_in_bounded_space() {
     on_each_log(|protocol| async move {
         let (cluster, disk) = (MemoryCluster::named(1), Disk::default());
@@ -216,7 +234,7 @@ async fn a_database_has_the_services_after_each_commit_in_bounded_space() {
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_service_starts_when_the_last_member_has_it() {
     on_each_log(|protocol| async move {
         let cluster = MemoryCluster::named(3);
@@ -250,7 +268,7 @@ async fn a_service_starts_when_the_last_member_has_it() {
     assert_says(raw, "`locks` needs a state for `start`");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn locks_and_ids_that_begin_during_a_rollout_work_after_it() {
     let cluster = MemoryCluster::named(2);
     let start = |number, node| {
@@ -279,7 +297,7 @@ async fn locks_and_ids_that_begin_during_a_rollout_work_after_it() {
     assert!(notice.is_some() && taken.is_ok());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_entries_of_services_run_no_watch_of_the_application() {
     let disk = Disk::default();
     let node = with_all(MemoryCluster::named(1).node(1)).verify_every(None);
@@ -308,7 +326,7 @@ async fn the_entries_of_services_run_no_watch_of_the_application() {
     assert_eq!(answer.unwrap().unwrap(), "v1 a");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn services_without_leases_and_records_write_nothing() {
     let capture = Capture::start();
     let cluster = MemoryCluster::named(1);
@@ -326,7 +344,7 @@ async fn services_without_leases_and_records_write_nothing() {
     assert_eq!(last().await, before);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_flood_of_decisions_takes_only_its_share_of_a_node() {
     const CLIENTS: usize = 4;
     let (cluster, disk) = (MemoryCluster::named(1), Disk::default());
@@ -370,7 +388,7 @@ async fn a_flood_of_decisions_takes_only_its_share_of_a_node() {
     tokio::join!(flood(), others);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_first_node_after_a_power_cut_waits_for_its_ids() {
     let cluster = MemoryCluster::named(2);
     let servers = start_all(&cluster, with_all).await;
@@ -388,7 +406,7 @@ async fn the_first_node_after_a_power_cut_waits_for_its_ids() {
     taken.unwrap().0.next().unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_drop_of_locks_does_not_block_the_only_thread_of_their_server() {
     let server = serve(with_all(MemoryCluster::named(1).node(1))).await;
     let client = patient(&server);

@@ -25,7 +25,7 @@ fn on_all_disks(node: ServerBuilder, nodes: &[NodeId]) -> ServerBuilder {
         .paxos(|it| it.quorums(paxos))
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_setting_that_another_one_cancels_is_named_and_stops_no_start() {
     type Setting = fn(ServerBuilder) -> ServerBuilder;
     let rows: [(&str, Setting); 9] = [
@@ -56,7 +56,7 @@ async fn a_setting_that_another_one_cancels_is_named_and_stops_no_start() {
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_setting_that_only_an_empty_directory_takes_is_named_at_a_restart() {
     let (cluster, log) = (MemoryCluster::named(1), Log::default());
     let node = || log.of(cluster.node(1).protocol(Protocol::MultiPaxos), 1);
@@ -74,7 +74,7 @@ async fn a_setting_that_only_an_empty_directory_takes_is_named_at_a_restart() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_setting_that_the_state_or_the_storage_cancels_is_named() {
     let log = Log::default();
     let node = |cluster: &MemoryCluster| log.of(cluster.node(1), 1);
@@ -111,7 +111,7 @@ async fn a_setting_that_the_state_or_the_storage_cancels_is_named() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn named_nodes_warn_of_quorums_and_are_replaced_and_recovered_with_them() {
     on_each_log(|protocol| async move {
         let mut pods = Pods::with_data(protocol).await;
@@ -139,7 +139,7 @@ async fn named_nodes_warn_of_quorums_and_are_replaced_and_recovered_with_them() 
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn numbered_nodes_warn_of_quorums_only_if_the_log_has_others() {
     on_each_log(|protocol| async move {
         let (cluster, log) = (MemoryCluster::new(3), Log::default());

@@ -14,7 +14,7 @@ async fn start(site: &Site, protocol: Protocol, is_first_start: bool) -> Vec<Ser
     try_join_all(starts).await.unwrap()
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_cluster_conforms_as_a_store_and_for_locks() {
     for protocol in [Protocol::Raft, Protocol::MultiPaxos, Protocol::Zab] {
         let site = Site::new(3);
@@ -30,7 +30,7 @@ async fn a_cluster_conforms_as_a_store_and_for_locks() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn each_version_has_one_writer_through_a_failover_and_a_restart() {
     let site = Site::new(3);
     let servers = start(&site, Protocol::Raft, true).await;
@@ -66,7 +66,7 @@ async fn each_version_has_one_writer_through_a_failover_and_a_restart() {
     assert_eq!((record.version, &record.value[..]), (100, &b"100"[..]));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn another_service_is_not_taken_for_a_store() {
     let (site, _server) = Site::single().await;
     let store: Client<Records> = site.client().await;

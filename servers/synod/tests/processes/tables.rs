@@ -289,7 +289,7 @@ fn a_snapshot_has_these_bytes() {
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_command_that_fails_or_exceeds_a_limit_has_no_effect_and_stops_no_node() {
     let (directory, cluster) = (tempfile::tempdir().unwrap(), MemoryCluster::new(1));
     let server = start(cluster.node(1), directory.path()).await;
@@ -330,7 +330,7 @@ async fn a_command_that_fails_or_exceeds_a_limit_has_no_effect_and_stops_no_node
     assert_eq!(all(&server).await, [row("b"), row("c")]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn tables_outlast_restarts_their_deletion_and_a_restore() {
     let site = Site::new(3);
     // Also within the data directory.
@@ -370,7 +370,7 @@ async fn tables_outlast_restarts_their_deletion_and_a_restore() {
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_watch_runs_again_only_after_a_write_to_the_range_that_it_has_read() {
     let (directory, cluster) = (tempfile::tempdir().unwrap(), MemoryCluster::new(1));
     let server = start(cluster.node(1), directory.path()).await;
@@ -397,7 +397,7 @@ fn row_files(directory: &Path) -> Vec<std::path::PathBuf> {
     files.map(|it| it.unwrap().path()).collect()
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn verify_finds_a_rotten_row_and_a_repair_replaces_it() {
     let (root, cluster) = (tempfile::tempdir().unwrap(), MemoryCluster::new(3));
     let directory = |id: u64| root.path().join(id.to_string());

@@ -151,21 +151,6 @@ impl Replicated for Cents {
 /// A payment in the first release.
 const PAY_100: first::Command = first::Command::Pay(100);
 
-/// Submits `Clear` until its outcome is known. A server pauses before it refuses a version, so a
-/// short stall ends the client's first attempt, and leaves that in doubt.
-async fn try_clear<S>(server: &Server<S>) -> Result<S::Response, RequestError>
-where
-    S: synod::Api<Command = Command>,
-{
-    let mut result = None;
-    eventually(async || {
-        result = Some(server.client().submit(Command::Clear).await);
-        !matches!(result, Some(Err(RequestError::Unknown { .. })))
-    })
-    .await;
-    result.unwrap()
-}
-
 fn refusal<T: std::fmt::Debug>(result: Result<T, RequestError>) -> String {
     match result {
         Err(RequestError::Refused(why)) => why,
@@ -173,7 +158,7 @@ fn refusal<T: std::fmt::Debug>(result: Result<T, RequestError>) -> String {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_version_rises_with_the_last_member_and_old_commands_keep_their_effect() {
     on_all(|protocol| async move {
         let (cluster, log) = (MemoryCluster::new(3), Log::default());
@@ -185,7 +170,7 @@ async fn the_version_rises_with_the_last_member_and_old_commands_keep_their_effe
         let mut new: Vec<Server<Till>> = Vec::new();
         for (id, old) in (1..).zip(&old) {
             if let Some(upgraded) = new.last() {
-                let why = refusal(try_clear(upgraded).await);
+                let why = refusal(upgraded.client().submit(Command::Clear).await);
                 assert_eq!(
                     RequestError::Refused(why.clone()).kind(),
                     synod::FailureKind::NeedsUpgrade
@@ -217,7 +202,7 @@ async fn the_version_rises_with_the_last_member_and_old_commands_keep_their_effe
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_new_cluster_has_its_version_from_the_first_request_without_its_absent_member() {
     let site = Site::new(3);
     let start = |id| site.node(id).found(true).start(Till::default());
@@ -228,7 +213,7 @@ async fn a_new_cluster_has_its_version_from_the_first_request_without_its_absent
     assert_eq!(why, "1000001 exceeds 1000000");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_version_does_not_rise_for_a_member_that_may_have_been_downgraded() {
     let cluster = MemoryCluster::new(3);
     let old = cluster.start(|_, node| node.start(first::Till::default()));
@@ -241,16 +226,16 @@ async fn the_version_does_not_rise_for_a_member_that_may_have_been_downgraded() 
         new
     };
     let (one, two) = (upgrade(1).await, upgrade(2).await);
-    assert!(refusal(try_clear(&two).await).ends_with(": node 3"));
+    assert!(refusal(two.client().submit(Command::Clear).await).ends_with(": node 3"));
     one.shutdown().await.unwrap();
     let _three = upgrade(3).await;
-    let why = refusal(try_clear(&two).await);
+    let why = refusal(two.client().submit(Command::Clear).await);
     assert!(why.ends_with(": node 1"), "{why}");
     let one = cluster.node(1).start(first::Till::default()).await.unwrap();
     assert_eq!(one.client().submit(PAY_100).await, Ok(4));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_new_variant_is_refused_without_a_version_while_a_member_lacks_it() {
     let cluster = Site::new(2);
     let start = |id| cluster.node(id).found(true).start(first::Till::default());
@@ -262,7 +247,7 @@ async fn a_new_variant_is_refused_without_a_version_while_a_member_lacks_it() {
     eventually(knows_both).await;
     old[0].shutdown().await.unwrap();
     let one = cluster.node(1).start(Careless::default()).await.unwrap();
-    let why = refusal(try_clear(&one).await);
+    let why = refusal(one.client().submit(Command::Clear).await);
     assert_eq!(
         why,
         "node 2 does not know the command `Clear`; upgrade or remove it"
@@ -274,7 +259,7 @@ async fn a_new_variant_is_refused_without_a_version_while_a_member_lacks_it() {
     assert_eq!(one.client().submit(Command::Clear).await, Ok(0));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_panic_names_its_entry_and_the_node_continues_without_that_command() {
     let (cluster, log) = (MemoryCluster::new(1), Log::default());
     // The entries of a comparison could precede the command that panics.
@@ -298,7 +283,7 @@ async fn a_panic_names_its_entry_and_the_node_continues_without_that_command() {
     assert_eq!(server.client().query(&()).await, Ok(2));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_earlier_release_continues_after_an_upgrade_that_panics() {
     #[derive(Default, Serialize, Deserialize)]
     struct Broken;
@@ -353,7 +338,7 @@ fn failed_upgrade(error: &str) -> u64 {
     entry.rsplit(' ').next().unwrap().parse().unwrap()
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_snapshot_of_an_earlier_type_is_migrated() {
     let cluster = MemoryCluster::new(1);
     let old = cluster.node(1).start(first::Till::default()).await.unwrap();
@@ -370,7 +355,7 @@ fn apply_calls_apply_with_in_the_latest_version() {
     assert_eq!(Till::default().apply(Command::Pay(100)), 3);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_new_build_serves_once_a_weighted_quorum_runs_it() {
     let test = async |protocol| {
         let cluster = MemoryCluster::new(4);

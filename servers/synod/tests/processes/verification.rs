@@ -168,7 +168,7 @@ async fn entries_while_idle<S>(server: &Server<S>) -> u64 {
     server.node().status().await.unwrap().last.0 - before.0
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn each_protocol_passes_hash_maps_and_finds_their_iteration() {
     let run = async |protocol| {
         let lab = Lab::new(move |it| it.protocol(protocol).on_divergence(Divergence::Repair));
@@ -188,7 +188,7 @@ async fn each_protocol_passes_hash_maps_and_finds_their_iteration() {
     futures::future::join_all(PROTOCOLS.map(run)).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_leader_finds_a_clock_by_itself_and_leaves_an_idle_cluster_alone() {
     let lab = Lab::new(|it| it.verify_every(OFTEN));
     let servers = lab.start().await;
@@ -197,7 +197,7 @@ async fn the_leader_finds_a_clock_by_itself_and_leaves_an_idle_cluster_alone() {
     assert_eq!(entries_while_idle(&servers[0]).await, 0);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_skipped_field_is_reported_and_a_replay_raises_no_alarm() {
     let lab = Lab::new(|it| it);
     let mut servers = lab.start().await;
@@ -224,7 +224,7 @@ async fn a_skipped_field_is_reported_and_a_replay_raises_no_alarm() {
     servers[2].ready(PATIENCE).await.unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_node_without_a_comparable_digest_is_not_a_difference() {
     let lab = Lab::new(|it| it);
     let broken = State::<0> {
@@ -271,7 +271,7 @@ impl StateMachine for Opaque {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_state_without_comparable_bytes_causes_no_entries_and_is_not_verified() {
     let lab = Lab::new(|it| it.verify_every(OFTEN));
     let start = lab.cluster.start(|id, _| lab.node(id).start_raw(Opaque));
@@ -283,7 +283,7 @@ async fn a_state_without_comparable_bytes_causes_no_entries_and_is_not_verified(
     assert_says(outcome, "no `comparable_bytes`");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_isolated_node_only_votes_until_it_agrees_again() {
     let lab = Lab::new(|it| it.on_divergence(Divergence::Isolate));
     let mut servers = lab.start().await;
@@ -329,7 +329,7 @@ async fn an_isolated_node_only_votes_until_it_agrees_again() {
     servers[2].ready(PATIENCE).await.unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_repair_replaces_the_state_and_the_snapshot() {
     let lab = Lab::new(|it| {
         let inline = it.node(|node| node.apply_on(ApplyOn::Driver));
@@ -347,7 +347,7 @@ async fn a_repair_replaces_the_state_and_the_snapshot() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_database_is_repaired_under_load_although_a_donor_fails_midway() {
     const LEN: usize = 1_500_000;
     let lab = Lab::new(|it| it.on_divergence(Divergence::Repair));
@@ -385,7 +385,7 @@ async fn a_database_is_repaired_under_load_although_a_donor_fails_midway() {
     assert!(again.client().query(&()).await.unwrap() == rows);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_receiver_of_a_faulty_snapshot_is_isolated_and_does_not_outvote_the_correct_node() {
     let lab = Lab::new(|it| compacting(it).on_divergence(Divergence::Isolate));
     let mut servers = lab.start().await;

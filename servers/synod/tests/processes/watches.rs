@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant, UNIX_EPOCH};
+use std::time::{Duration, UNIX_EPOCH};
 
 use futures::future::{join, join_all};
 use futures::{StreamExt as _, TryStreamExt as _};
@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use synod::test::{MemoryCluster, advance, timers};
 use synod::{Api, Client, Context, FeedError, LogIndex, Replicated, Server, ServerBuilder, watch};
 use synod_testkit::wait::eventually;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use crate::support::{PATIENCE, assert_says, on_all, soon};
 
@@ -66,7 +66,7 @@ impl Replicated for Board {
         let (Query::WithTopic(key) | Query::Plain(key, _)) = query;
         match query {
             Query::WithTopic(_) => watch::depend_on(key),
-            Query::Plain(_, ms) => std::thread::sleep(Duration::from_millis(*ms)),
+            Query::Plain(_, ms) => synod::test::block_on(sleep(Duration::from_millis(*ms))),
         }
         self.values.get(key).copied().unwrap_or(0)
     }
@@ -131,7 +131,7 @@ impl Lab {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn equal_watches_share_their_evaluations() {
     let lab = Lab::new(1, |node| node).await;
     let answers = lab
@@ -150,7 +150,7 @@ async fn equal_watches_share_their_evaluations() {
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_command_runs_only_the_watches_of_its_topics() {
     let lab = Lab::new(1, |node| node).await;
     let _others = lab.watch((0..300).map(|it| topic(&format!("a{it}")))).await;
@@ -166,7 +166,7 @@ async fn a_command_runs_only_the_watches_of_its_topics() {
     assert_eq!(lab.runs(), before + 1);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn costly_watches_get_a_share_of_the_time_and_delay_no_watch_with_topics() {
     let lab = Lab::new(1, |node| node).await;
     let _costly = lab
@@ -190,7 +190,7 @@ async fn costly_watches_get_a_share_of_the_time_and_delay_no_watch_with_topics()
     assert!(lab.runs() - before < 40);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_outage_ends_a_timer_and_no_lease() {
     on_all(|protocol| async move {
         let lab = Lab::new(3, |node| node.protocol(protocol).keep_feed(1 << 20)).await;
@@ -222,7 +222,7 @@ async fn an_outage_ends_a_timer_and_no_lease() {
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_lease_ends_despite_elections_and_restarts_and_not_early() {
     let lab = Lab::new(3, |node| node).await;
     let began = Instant::now();
@@ -266,7 +266,7 @@ fn a_test_lists_and_fires_timers() {
     assert_eq!(timers(cx), [("a".into(), SECOND, set("a", 0))]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_client_follows_the_feed_through_the_loss_of_each_node() {
     let lab = Lab::new(3, |node| node.keep_feed(16 << 20)).await;
     // Some pages are full.
@@ -295,7 +295,7 @@ async fn a_client_follows_the_feed_through_the_loss_of_each_node() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_feed_of_a_client_has_the_errors_of_that_of_a_server() {
     for bytes in [0, 1000] {
         let lab = Lab::new(1, |node| node.keep_feed(bytes)).await;
@@ -314,7 +314,7 @@ async fn the_feed_of_a_client_has_the_errors_of_that_of_a_server() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_client_finds_the_only_node_that_still_has_its_part_of_the_feed() {
     let cluster = MemoryCluster::new(3);
     let bytes = |node| [0, 1, 1000][node as usize - 1];
@@ -364,7 +364,7 @@ fn client<S: Api>(cluster: &MemoryCluster) -> Client<S> {
     cluster.client().build().unwrap().with_timeout(PATIENCE)
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_query_finds_a_node_that_knows_it_or_names_the_order_of_an_upgrade() {
     let cluster = MemoryCluster::new(3);
     let old = join_all([1, 2].map(|node| cluster.node(node).start(Release::<1>)));

@@ -9,7 +9,7 @@ use super::{add, follower, found, rows, single, start, submit};
 use crate::faults::{Broken, Gate, gated};
 use crate::support::{assert_says, free_address, soon, wait_for};
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_error_stops_only_its_node_names_the_entry_and_commits_nothing() {
     let cluster = MemoryCluster::new(3);
     // The entries of a comparison could precede the command that must fail.
@@ -36,7 +36,7 @@ async fn an_error_stops_only_its_node_names_the_entry_and_commits_nothing() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_failed_restore_names_its_snapshot_and_commits_nothing() {
     let (cluster, server, disk) = single().await;
     let earlier = disk.lock().committed.clone();
@@ -58,7 +58,7 @@ async fn a_failed_restore_names_its_snapshot_and_commits_nothing() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_failed_export_or_query_fails_only_its_request() {
     let root = tempfile::tempdir().unwrap();
     let file = root.path().join("backup");
@@ -84,7 +84,7 @@ async fn a_failed_export_or_query_fails_only_its_request() {
     server.node().snapshot().await.unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_database_that_does_not_belong_to_the_log_is_refused() {
     let root = tempfile::tempdir().unwrap();
     let (cluster, server, disk) = single().await;
@@ -114,14 +114,14 @@ async fn a_database_that_does_not_belong_to_the_log_is_refused() {
     assert_eq!(disk.lock().committed, before);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_durable_machine_over_bytes_is_refused() {
     let node = MemoryCluster::new(1).node(1);
     let started = node.start_raw(Broken(LogIndex(3))).await;
     assert_says(started, "use `start_durable`");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_database_never_gets_ahead_of_its_log() {
     let cluster = MemoryCluster::new(3);
     let locks = [(); 3].map(|()| Gate::default());

@@ -58,7 +58,6 @@ async fn refusal(node: ServerBuilder, disk: Disk) -> FailureKind {
 
 async fn learner(cluster: &MemoryCluster, id: u64) -> ServerBuilder {
     let admin = cluster.client().build_admin().unwrap();
-    eventually(async || admin.leader().await.is_ok()).await;
     admin.add_learner(id, &cluster.address(id)).await.unwrap();
     cluster.node(id)
 }
@@ -78,7 +77,7 @@ async fn majority(content: &str) -> (MemoryCluster, [Server<Fake>; 2]) {
     (cluster, [first, second])
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_founder_with_other_data_stops_and_keeps_it() {
     for (others, own) in [("", filled("x")), ("x y", declared("z", true))] {
         let (cluster, servers) = majority(others).await;
@@ -91,7 +90,7 @@ async fn a_founder_with_other_data_stops_and_keeps_it() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_log_without_an_origin_is_not_applied_to_existing_data() {
     // Like release 0.1.1, a state in memory names no origin.
     let cluster = MemoryCluster::new(1);
@@ -102,7 +101,7 @@ async fn a_log_without_an_origin_is_not_applied_to_existing_data() {
     assert_eq!(refusal(node, declared("x", true)).await, ExistingData);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_founder_with_more_than_the_schema_runs_and_refuses_a_repair() {
     let (cluster, _servers) = majority("schema").await;
     let disk = filled("schema x");
@@ -116,7 +115,7 @@ async fn a_founder_with_more_than_the_schema_runs_and_refuses_a_repair() {
     assert_eq!(disk.lock().committed.rows[1], "x");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_majority_with_only_the_schema_does_not_repair_the_origin_away() {
     // A schema may be as large as the import, or larger.
     join_all(["schema", "schema _", "schema __"].map(origin_outlasts)).await;
@@ -144,7 +143,7 @@ async fn origin_outlasts(schema: &str) {
     assert_eq!(disk.lock().committed.rows[1], "x");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_schema_is_repaired_before_its_first_comparison_and_keeps_its_copy() {
     let cluster = MemoryCluster::new(3);
     let (root, log) = (tempfile::tempdir().unwrap(), crate::pods::Log::default());
@@ -182,7 +181,7 @@ async fn a_schema_is_repaired_before_its_first_comparison_and_keeps_its_copy() {
     assert_eq!(copies_in(root.path()), ["schema"]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_empty_node_that_cannot_wait_for_a_donor_stops() {
     let (cluster, _servers) = majority("x").await;
     let node = cluster
@@ -192,14 +191,11 @@ async fn an_empty_node_that_cannot_wait_for_a_donor_stops() {
     assert_eq!(end_of(&server).await, LostData);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_only_filled_founder_gives_its_data_to_the_others() {
     let import = async |protocol| loop {
         let cluster = MemoryCluster::new(3);
-        let node = |id| {
-            let node = cluster.node(id).protocol(protocol);
-            node.paxos(|it| it.election_round(crate::support::ELECTION_ROUND))
-        };
+        let node = |id| cluster.node(id).protocol(protocol);
         let disks = [declared("x", true), Disk::default(), Disk::default()];
         let servers = join_all((1..).zip(&disks).map(|(id, it)| start(node(id), it))).await;
         let client = servers[0].client().with_timeout(crate::support::PATIENCE);
@@ -227,7 +223,7 @@ async fn the_only_filled_founder_gives_its_data_to_the_others() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_text_of_the_application_has_no_kind() {
     let (_cluster, server, _) = single().await;
     let refused = async |text| {
@@ -251,7 +247,7 @@ async fn a_text_of_the_application_has_no_kind() {
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn copies_on_all_founders_are_imported_and_reach_empty_databases() {
     let import = async |protocol| {
         let cluster = MemoryCluster::new(3);
@@ -271,7 +267,7 @@ async fn copies_on_all_founders_are_imported_and_reach_empty_databases() {
     join_all(PROTOCOLS.map(import)).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_interrupted_import_continues_and_its_snapshot_erases_no_data() {
     let cluster = MemoryCluster::new(1);
     let disk = filled("x y");
@@ -307,7 +303,7 @@ async fn an_interrupted_import_continues_and_its_snapshot_erases_no_data() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn data_that_no_snapshot_can_hold_is_not_imported() {
     let disk = declared("x", true);
     disk.lock().failing = "export";
@@ -315,7 +311,7 @@ async fn data_that_no_snapshot_can_hold_is_not_imported() {
     assert_says(started.await, "cannot be imported: export fails");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_backup_replaces_no_existing_data() {
     let root = tempfile::tempdir().unwrap();
     let file = root.path().join("backup");

@@ -14,7 +14,7 @@ use synod_testkit::wait::eventually;
 
 use super::{add, follower, rows, start, submit};
 use crate::fake::{Disk, Fake, Tables};
-use crate::support::{ELECTION_ROUND, PATIENCE, PROTOCOLS, assert_says, patient, soon, stop_all};
+use crate::support::{PATIENCE, PROTOCOLS, assert_says, patient, soon, stop_all};
 
 /// Three nodes with syncers. Each takes a snapshot after ten entries, and retains none.
 struct Marked {
@@ -38,7 +38,7 @@ fn configure(node: ServerBuilder, protocol: Protocol) -> ServerBuilder {
     };
     let node = node.node(|it| it.snapshot_every_entries(10));
     let node = node.raft(move |it| it.limits(limits()));
-    let node = node.paxos(move |it| it.limits(limits()).election_round(ELECTION_ROUND));
+    let node = node.paxos(move |it| it.limits(limits()));
     node.zab(move |it| it.limits(limits())).protocol(protocol)
 }
 
@@ -123,7 +123,7 @@ fn format(tables: &Tables) -> u8 {
     tables.records[&b"h"[..]][0]
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn only_a_peer_that_is_behind_or_an_operator_causes_an_export() {
     let run = async |protocol| {
         let mut marked = Marked::new(protocol).await;
@@ -148,7 +148,7 @@ async fn only_a_peer_that_is_behind_or_an_operator_causes_an_export() {
     join_all(PROTOCOLS.map(run)).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_power_cut_of_all_nodes_loses_only_what_the_logs_have() {
     let run = async |protocol| {
         let mut marked = Marked::new(protocol).await;
@@ -186,7 +186,7 @@ async fn a_power_cut_of_all_nodes_loses_only_what_the_logs_have() {
     join_all(PROTOCOLS.map(run)).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_lost_or_outdated_database_heals_from_the_peers() {
     let run = async |protocol, is_lost| {
         let mut marked = Marked::new(protocol).await;
@@ -194,10 +194,16 @@ async fn a_lost_or_outdated_database_heals_from_the_peers() {
         marked.compact(&[2]).await;
         marked.servers[2].shutdown().await.unwrap();
         marked.disks[2].lock().committed = if is_lost { Tables::default() } else { outdated };
+        marked.disks[2].lock().synced = Tables::default();
 
         marked.restart(2).await;
         marked.assert_agreement().await;
         assert_eq!(rows(&marked.servers[2]).await, marked.expected);
+        let synced = marked.disks[2].lock().synced.rows.join(" ");
+        assert_eq!(
+            synced, marked.expected,
+            "a power cut must not undo the repair"
+        );
         marked.compact(&[2]).await;
     };
     for is_lost in [true, false] {
@@ -205,7 +211,7 @@ async fn a_lost_or_outdated_database_heals_from_the_peers() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_healed_database_needs_no_export() {
     let mut marked = Marked::new(Protocol::Raft).await;
     marked.servers[2].shutdown().await.unwrap();
@@ -218,7 +224,7 @@ async fn a_healed_database_needs_no_export() {
     assert_eq!(marked.disks[2].count("snapshot"), 0);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_node_that_forwards_nothing_heals_too() {
     let mut marked = Marked::new(Protocol::Raft).await;
     marked.servers[2].shutdown().await.unwrap();
@@ -229,7 +235,7 @@ async fn a_node_that_forwards_nothing_heals_too() {
     marked.assert_agreement().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_export_that_fails_does_not_end_the_compaction() {
     let mut marked = Marked::new(Protocol::Raft).await;
     let absent = follower(&marked.servers);
@@ -244,7 +250,7 @@ async fn an_export_that_fails_does_not_end_the_compaction() {
     marked.compact(&others).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_idle_node_repeats_a_failed_export() {
     let mut marked = Marked::new(Protocol::Raft).await;
     let absent = follower(&marked.servers);
@@ -257,7 +263,7 @@ async fn an_idle_node_repeats_a_failed_export() {
     marked.assert_agreement().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn wrong_paths_of_all_databases_lose_nothing() {
     let mut marked = Marked::new(Protocol::Raft).await;
     stop_all(&marked.servers).await;
@@ -281,7 +287,7 @@ async fn wrong_paths_of_all_databases_lose_nothing() {
     marked.assert_agreement().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn without_its_syncer_a_node_returns_to_whole_snapshots() {
     let mut marked = Marked::new(Protocol::Raft).await;
     marked.servers[0].shutdown().await.unwrap();
@@ -300,7 +306,7 @@ async fn without_its_syncer_a_node_returns_to_whole_snapshots() {
     eventually(async || rows() == marked.expected).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_failed_sync_stops_the_node_and_compacts_nothing() {
     let marked = Marked::new(Protocol::Raft).await;
     let failing = follower(&marked.servers);
@@ -332,7 +338,7 @@ async fn a_failed_sync_stops_the_node_and_compacts_nothing() {
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_node_without_peers_and_one_with_a_witness_store_whole_snapshots() {
     for size in [1, 3] {
         let (cluster, disks) = (MemoryCluster::new(size), [100; 3].map(syncing));
@@ -361,7 +367,7 @@ async fn a_node_without_peers_and_one_with_a_witness_store_whole_snapshots() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_witness_needs_raft_and_a_whole_snapshot() {
     let marked = Marked::found(MemoryCluster::new(2), Protocol::Raft).await;
     marked.servers[1].shutdown().await.unwrap();
@@ -379,7 +385,7 @@ async fn a_witness_needs_raft_and_a_whole_snapshot() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_node_whose_last_peer_is_removed_replaces_its_marker() {
     let marked = Marked::found(MemoryCluster::new(2), Protocol::Raft).await;
     let admin = marked.cluster.client().build_admin().unwrap();
@@ -388,7 +394,7 @@ async fn a_node_whose_last_peer_is_removed_replaces_its_marker() {
     eventually(async || node.report().await.unwrap().snapshot.size_bytes > Some(0)).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn no_restart_makes_a_node_read_a_large_database() {
     // One digest or export would show that this fake is small. So the founders leave no comparison
     // in the log, and all nodes retain their entries.
@@ -426,7 +432,7 @@ async fn no_restart_makes_a_node_read_a_large_database() {
     assert_eq!(["digest", "snapshot"].map(count), reads);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_direct_read_after_ready_is_linearizable() {
     let run = async |protocol| {
         let (cluster, disks) = (MemoryCluster::new(3), [(); 3].map(|()| Disk::default()));
@@ -435,7 +441,6 @@ async fn a_direct_read_after_ready_is_linearizable() {
             // No stall must make the slow node the leader.
             let late = || Duration::from_secs(2)..=Duration::from_secs(3);
             let node = node.raft(move |it| it.forward_proposals(false).election_timeout(late()));
-            let node = node.paxos(|it| it.election_round(ELECTION_ROUND));
             node.start_durable(disks[id as usize - 1].open())
         });
         let servers = soon(started).await.unwrap();

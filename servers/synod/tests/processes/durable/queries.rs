@@ -2,17 +2,17 @@
 
 use std::time::Duration;
 
+use futures::StreamExt as _;
 use futures::future::join_all;
-use futures::{FutureExt as _, StreamExt as _};
 use synod::test::MemoryCluster;
 use synod::{Client, Divergence, ReadLevel, Server};
 use synod_node::ApplyOn;
 use synod_testkit::wait::eventually;
-use tokio::runtime::{Builder, Handle};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
 use super::{add, rows, submit};
+use crate::cables::{Cables, Fault};
 use crate::fake::{Disk, Fake};
 use crate::pods::Log;
 use crate::support::{PATIENCE, all_ready, assert_says, on_all, patient, soon};
@@ -22,7 +22,7 @@ const LONG: Duration = Duration::from_millis(2500);
 
 /// A cluster with the row `a`.
 struct Lab {
-    cluster: MemoryCluster,
+    cables: Cables,
     servers: Vec<Server<Fake>>,
     disks: Vec<Disk>,
     remote: Client<Fake>,
@@ -31,34 +31,32 @@ struct Lab {
 
 impl Lab {
     async fn new(nodes: u64, views: usize) -> Self {
-        Self::on(synod::Protocol::Raft, nodes, views, |_| Handle::current()).await
+        Self::on(synod::Protocol::Raft, nodes, views).await
     }
 
-    async fn on(
-        protocol: synod::Protocol,
-        nodes: u64,
-        views: usize,
-        runtime: impl Fn(usize) -> Handle,
-    ) -> Self {
-        let cluster = MemoryCluster::new(nodes);
+    async fn on(protocol: synod::Protocol, nodes: u64, views: usize) -> Self {
+        let cables = Cables::new(MemoryCluster::new(nodes));
         let disks = Vec::from_iter((0..nodes).map(|_| Disk::default()));
         let events = Log::default();
-        let started = cluster.start(|id, node| {
+        let started = cables.cluster.start(|id, _| {
             let disk = &disks[id as usize - 1];
             disk.lock().views = views;
-            let node = events.of(node, id);
+            let node = events.of(cables.node(id), id);
             let node = node.verify_every(None).on_divergence(Divergence::Repair);
-            let start = node.protocol(protocol).start_durable(disk.open());
-            runtime(id as usize - 1).spawn(start).map(Result::unwrap)
+            node.protocol(protocol).start_durable(disk.open())
         });
         let servers = soon(started).await.unwrap();
         // Or the client may find a node only later, and then move a watch to it.
         crate::support::all_founded(&servers).await;
-        let remote = cluster.client().build().unwrap().with_timeout(PATIENCE);
+        let remote = cables
+            .client(1..=nodes)
+            .build()
+            .unwrap()
+            .with_timeout(PATIENCE);
         remote.submit(add("a")).await.unwrap();
         all_ready(&servers).await;
         Self {
-            cluster,
+            cables,
             servers,
             disks,
             remote,
@@ -72,19 +70,6 @@ impl Lab {
 
     fn queries(&self) -> usize {
         self.disks.iter().map(|disk| disk.count("query")).sum()
-    }
-
-    /// Waits for `time`. Returns whether this thread has stalled meanwhile, or the events have a
-    /// change of a role. A client rightly repeats its query after either.
-    async fn is_disturbed_within(&self, time: Duration) -> bool {
-        let began = std::time::Instant::now();
-        let mut has_stalled = false;
-        while began.elapsed() < time {
-            let before = std::time::Instant::now();
-            sleep(LONG / 50).await;
-            has_stalled |= before.elapsed() > LONG / 10;
-        }
-        has_stalled || self.events.has(&[" in term "])
     }
 
     /// Starts a query that waits after it has read. Returns it with the position of its node.
@@ -107,7 +92,7 @@ fn ask(client: &Client<Fake>) -> JoinHandle<String> {
     tokio::spawn(async move { client.query(&()).await.unwrap() })
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_slow_query_runs_once_and_warns_without_views() {
     let case = async |views, place, kind| {
         let lab = Lab::new(2, views).await;
@@ -117,8 +102,6 @@ async fn a_slow_query_runs_once_and_warns_without_views() {
         } else {
             &lab.remote
         };
-        let last = async || lab.servers[0].node().status().await.unwrap().last;
-        let before = last().await;
         let mut watch = client.watch(&());
         let answer = async {
             match kind {
@@ -130,25 +113,17 @@ async fn a_slow_query_runs_once_and_warns_without_views() {
         lab.hold("query");
         lab.events.clear();
         let release = async {
-            let asked = std::time::Instant::now();
             eventually(async || lab.queries() > 0).await;
-            // The first attempt may then end before its first keep-alive.
-            let is_late = asked.elapsed() > LONG / 8;
-            let is_disturbed = lab.is_disturbed_within(LONG).await;
+            sleep(LONG).await;
             lab.hold("");
-            is_late || is_disturbed
         };
-        let (mut may_repeat, answer) = futures::join!(release, answer);
+        let ((), answer) = futures::join!(release, answer);
         assert_eq!(answer.unwrap(), "v1 a");
         let name = format!("{views} views, {place} {kind}");
-        assert!(lab.queries() == 1 || may_repeat, "{name}");
+        assert_eq!(lab.queries(), 1, "{name}");
         if kind == "watch" {
-            let next = timeout(LONG, watch.next());
-            let (is_disturbed, next) = futures::join!(lab.is_disturbed_within(LONG), next);
-            next.unwrap_err();
-            // An election on a busy machine adds an entry, after which a watch must ask again.
-            may_repeat |= is_disturbed || last().await > before;
-            assert!(lab.queries() == 1 || may_repeat, "{name}, later polls");
+            timeout(LONG, watch.next()).await.unwrap_err();
+            assert_eq!(lab.queries(), 1, "{name}, later polls");
         }
 
         let warns = || lab.events.has(&["s because of the query None"]);
@@ -161,7 +136,7 @@ async fn a_slow_query_runs_once_and_warns_without_views() {
     join_all(setups.into_iter().flat_map(kinds)).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_query_beyond_its_deadline_names_the_cause() {
     let lab = Lab::new(1, 2).await;
     lab.hold("query");
@@ -177,27 +152,18 @@ async fn a_query_beyond_its_deadline_names_the_cause() {
     lab.hold("");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn requests_avoid_a_leader_that_a_query_holds_up() {
-    // One cluster at a time. All of them together can keep the test's only thread so busy that they
-    // hold elections, and a command that has tried each node in vain waits behind the query.
-    let thread = futures::lock::Mutex::new(());
     on_all(async |protocol| {
-        let _alone = thread.lock().await;
-        let lab = Lab::on(protocol, 3, 0, |_| Handle::current()).await;
+        let lab = Lab::on(protocol, 3, 0).await;
         let (report, at) = lab.report(&lab.remote).await;
-        lab.events.clear();
         assert_eq!(lab.remote.query(&()).await.unwrap(), "v1 a");
         let proposals = || lab.servers[at].node().metrics().proposals;
         let before = proposals();
         for count in 3..10 {
             assert_eq!(lab.remote.submit(add("b")).await.unwrap(), count);
         }
-        let had_election = lab.events.has(&[" in term "]);
-        assert!(
-            proposals() == before || had_election,
-            "a command has waited on {protocol}"
-        );
+        assert_eq!(proposals(), before, "a command has waited on {protocol}");
 
         lab.hold("");
         assert_eq!(report.await.unwrap(), "v1 a");
@@ -207,7 +173,7 @@ async fn requests_avoid_a_leader_that_a_query_holds_up() {
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_client_leaves_a_node_that_hangs_or_is_lost_during_a_report() {
     let lab = Lab::new(3, 2).await;
     let (report, at) = lab.report(&lab.remote).await;
@@ -216,35 +182,25 @@ async fn a_client_leaves_a_node_that_hangs_or_is_lost_during_a_report() {
     submit(&lab.servers[(at + 1) % 3], add("b")).await;
     assert_eq!(lab.remote.query(&()).await.unwrap(), "v1 a b");
 
-    lab.cluster.isolate(at as u64 + 1);
+    lab.cables.surround(at as u64 + 1, 0..=3, Some(Fault::Cut));
     assert_eq!(report.await.unwrap(), "v1 a b");
     lab.hold("");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_client_leaves_a_node_that_freezes_during_its_report() {
-    let mut builder = Builder::new_multi_thread();
-    let runtimes = [(); 3].map(|()| builder.worker_threads(1).enable_all().build().unwrap());
-    let lab = Lab::on(synod::Protocol::Raft, 3, 1, |at| {
-        runtimes[at].handle().clone()
-    })
-    .await;
+    let lab = Lab::new(3, 1).await;
     let (report, at) = lab.report(&lab.remote.with_timeout(PATIENCE / 3)).await;
-    lab.events.clear();
-    let may_repeat = lab.is_disturbed_within(LONG / 2).await;
-    assert!(lab.queries() == 1 || may_repeat);
+    sleep(LONG / 2).await;
+    assert_eq!(lab.queries(), 1);
 
-    let (thaw, frozen) = std::sync::mpsc::channel::<()>();
-    runtimes[at].spawn(async move { frozen.recv() });
+    lab.cables
+        .surround(at as u64 + 1, 0..=3, Some(Fault::Silence));
     assert_eq!(report.await.unwrap(), "v1 a");
-    drop(thaw);
     lab.hold("");
-    for runtime in runtimes {
-        runtime.shutdown_background();
-    }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_token_covers_the_commands_that_overtake_a_view() {
     let lab = Lab::new(1, 1).await;
     lab.hold("view");
@@ -257,13 +213,13 @@ async fn a_token_covers_the_commands_that_overtake_a_view() {
     assert!(lab.remote.token() >= lab.servers[0].client().token());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_answer_from_before_a_repair_is_withheld() {
     let lab = Lab::new(3, 2).await;
     lab.disks[2].lock().committed.rows[0] = "damaged".into();
     let (report, _) = lab.report(&patient(&lab.servers[2])).await;
-    lab.cluster
-        .client()
+    lab.cables
+        .client(1..=3)
         .build_admin()
         .unwrap()
         .verify()
@@ -276,7 +232,7 @@ async fn an_answer_from_before_a_repair_is_withheld() {
     assert_eq!(report.await.unwrap(), "v1 a");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_view_survives_a_panic_and_a_shutdown_waits_for_it() {
     let lab = Lab::new(1, 1).await;
     let server = &lab.servers[0];
@@ -290,11 +246,11 @@ async fn a_view_survives_a_panic_and_a_shutdown_waits_for_it() {
     assert_eq!(report.await.unwrap(), "v1 a");
     soon(server.stopped()).await.unwrap();
 
-    let server = super::start(lab.cluster.node(1), &lab.disks[0]).await;
+    let server = super::start(lab.cables.node(1), &lab.disks[0]).await;
     assert_eq!(rows(&server).await, "v1 a");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_failed_node_does_not_wait_for_a_view() {
     let disk = Disk::default();
     disk.lock().views = 1;
@@ -311,7 +267,7 @@ async fn a_failed_node_does_not_wait_for_a_view() {
     disk.hold("");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_local_client_repeats_a_read_that_no_slow_query_delays() {
     let lab = Lab::new(1, 0).await;
     let node = lab.servers[0].node();
@@ -329,7 +285,7 @@ async fn a_local_client_repeats_a_read_that_no_slow_query_delays() {
     assert_eq!(tokio::join!(command, read).1, "v1 a b");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_read_finds_the_only_free_node_and_each_node_warns_once() {
     let lab = Lab::new(3, 0).await;
     for free in 0..3 {
@@ -349,7 +305,7 @@ async fn a_read_finds_the_only_free_node_and_each_node_warns_once() {
     eventually(async || warnings() == 3).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_read_that_has_tried_each_node_finds_the_one_that_becomes_free() {
     let case = async |free: usize| {
         let lab = Lab::new(3, 0).await;
@@ -367,7 +323,7 @@ async fn a_read_that_has_tried_each_node_finds_the_one_that_becomes_free() {
     join_all([0, 1, 2].map(case)).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_leader_hands_over_during_a_report() {
     let lab = Lab::new(3, 1).await;
     let id = lab.servers[0].node().leader().unwrap();

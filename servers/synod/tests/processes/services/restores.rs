@@ -1,7 +1,7 @@
 //! The services after a restore or a recovery, and in a cluster that takes the place of a lost one.
 
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, UNIX_EPOCH};
 
 use synod::core::Encode as _;
 use synod::core::session::SessionCommand;
@@ -11,6 +11,7 @@ use synod::store::Store as _;
 use synod::{Client, RestoreOptions, Server};
 use synod_testkit::recording::{pack, unpack};
 use synod_testkit::wait::eventually;
+use tokio::time::Instant;
 
 use super::{HOUR, SECOND, try_lock, with_all};
 use crate::fake::{Command, Disk};
@@ -33,7 +34,7 @@ async fn backup(site: &Site) -> PathBuf {
 
 /// Sets the time of a cluster an hour ahead, as the first command under such clocks does.
 async fn set_time_ahead(server: &Server<Counters>) {
-    let time = (SystemTime::now() + HOUR).duration_since(UNIX_EPOCH);
+    let time = (synod_time::lockstep::system_time() + HOUR).duration_since(UNIX_EPOCH);
     let time = time.unwrap().as_millis() as u64;
     server.ready(PATIENCE).await.unwrap();
     let entry = SessionCommand::Open { nonce: 1, time }.to_bytes();
@@ -82,7 +83,7 @@ async fn next_ticket(client: &Client<Counters>) -> u64 {
     tickets.next().unwrap().into()
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn no_restore_repeats_a_token_or_a_number_of_a_counter() {
     let site = Site::new(1);
     let server = serve(with_all(site.node(1).found(true))).await;
@@ -116,7 +117,7 @@ async fn no_restore_repeats_a_token_or_a_number_of_a_counter() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn after_a_restore_locks_and_ids_wait_for_the_grants_that_it_has_lost() {
     let site = Site::new(1);
     let server = serve(with_all(site.node(1).found(true))).await;
@@ -151,7 +152,7 @@ async fn after_a_restore_locks_and_ids_wait_for_the_grants_that_it_has_lost() {
 }
 
 /// The second round uses the same copy again, as after a first attempt that was given up.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_recovery_from_a_cold_copy_repeats_no_id_and_fences_the_former_holder() {
     on_all(|protocol| async move {
         let mut pods = Pods::new(protocol);
@@ -192,7 +193,7 @@ async fn a_recovery_from_a_cold_copy_repeats_no_id_and_fences_the_former_holder(
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn records_and_locks_that_the_backup_lacks_do_not_begin_again() {
     let (site, server) = founded().await;
     let store = patient(&server).store();
@@ -226,7 +227,7 @@ async fn records_and_locks_that_the_backup_lacks_do_not_begin_again() {
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_new_cluster_accepts_no_fence_of_the_lost_one() {
     let mut lost = Vec::new();
     for _ in 0..2 {
@@ -243,7 +244,7 @@ async fn a_new_cluster_accepts_no_fence_of_the_lost_one() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_time_that_was_ahead_neither_lengthens_a_wait_nor_repeats_ids() {
     let (site, server) = founded().await;
     set_time_ahead(&server).await;
@@ -264,7 +265,7 @@ async fn a_time_that_was_ahead_neither_lengthens_a_wait_nor_repeats_ids() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_step_of_the_time_does_not_shorten_a_wait() {
     let (site, server) = founded().await;
     next_ticket(&patient(&server)).await;
@@ -275,7 +276,7 @@ async fn a_step_of_the_time_does_not_shorten_a_wait() {
     assert_eq!(try_lock(&client, "job", 1, HOUR / 2).await, None);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_wait_lasts_as_long_as_the_longest_lease_that_was_ever_granted() {
     let (site, server) = founded().await;
     let client = patient(&server);
@@ -312,7 +313,7 @@ async fn a_wait_lasts_as_long_as_the_longest_lease_that_was_ever_granted() {
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_restore_replaces_the_database_of_an_earlier_one_with_greater_indexes() {
     let (site, disk) = (Site::new(1), Disk::default());
     let start = async |node| with_all(node).start_durable(disk.open()).await.unwrap();

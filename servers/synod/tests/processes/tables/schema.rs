@@ -238,7 +238,7 @@ where
     response
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn another_type_of_key_is_refused_unless_it_is_stored_alike_or_the_table_is_empty() {
     let text = "its keys are stored as (u64), and this declaration has (i64)";
     assert_says(after_upgrade::<u64, i64>(&[]).await, text);
@@ -249,7 +249,7 @@ async fn another_type_of_key_is_refused_unless_it_is_stored_alike_or_the_table_i
     assert_eq!(after_upgrade::<u64, i64>(&[Command::Clear]).await, Ok(1));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn another_type_of_key_stops_only_the_node_that_an_upgrade_has_reached() {
     upgrade_of_one_node::<2>().await;
     // The release has not raised its version.
@@ -271,7 +271,7 @@ async fn upgrade_of_one_node<const VERSION: u32>() {
 }
 
 /// The earlier build has acknowledged the second credit, so the later one must not fail it.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn another_type_of_key_stops_a_node_that_repeats_a_command_after_a_kill() {
     let nodes = Nodes::new(1);
     let (tables, earlier) = (nodes.root.path().join("1"), nodes.root.path().join("copy"));
@@ -294,7 +294,7 @@ async fn another_type_of_key_stops_a_node_that_repeats_a_command_after_a_kill() 
     assert_eq!(submit(&server, Command::Credit(7)).await, Ok(3));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn two_tables_of_one_name_fail_commands_and_stop_no_node() {
     let nodes = Nodes::new(3);
     let servers = nodes.found::<First>().await;
@@ -329,7 +329,7 @@ async fn two_tables_of_one_name_fail_commands_and_stop_no_node() {
 }
 
 /// When node 3 gets the second credit, all members have its build. They had another when they applied it.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn another_type_of_key_stops_a_node_that_catches_up_after_the_rollout() {
     catch_up(false).await;
     catch_up(true).await;
@@ -367,7 +367,7 @@ async fn catch_up(has_failed: bool) {
 }
 
 /// The later build has not inserted a row, so it cannot know that the earlier one fails the command, too.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_first_mistake_in_a_rollout_spares_the_earlier_build_and_can_be_skipped() {
     let nodes = Nodes::new(3);
     let servers = nodes.found::<First>().await;
@@ -391,7 +391,7 @@ async fn a_first_mistake_in_a_rollout_spares_the_earlier_build_and_can_be_skippe
     assert_eq!(submit(&later.unwrap(), Command::Credit(7)).await, Ok(2));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn two_tables_of_one_name_stop_no_node_during_an_upgrade() {
     let nodes = Nodes::new(3);
     let servers = nodes.found::<First>().await;
@@ -403,7 +403,7 @@ async fn two_tables_of_one_name_stop_no_node_during_an_upgrade() {
 }
 
 /// A value that only its own declaration has written may be from a later release.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_row_that_its_own_declaration_cannot_read_stops_the_node() {
     #[derive(Serialize)]
     struct Unknown(u64);
@@ -449,7 +449,7 @@ fn check_durable_finds_two_tables_of_one_name() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn inserting_each_row_again_ends_a_difference_by_a_forgotten_attribute() {
     let nodes = Nodes::new(3);
     let earlier = nodes.found::<Bank<u64, Plain, 1>>().await;

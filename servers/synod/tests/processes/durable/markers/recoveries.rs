@@ -44,7 +44,7 @@ async fn fill(cluster: &MemoryCluster, data: &Path, disks: &[Disk]) -> Vec<Serve
     servers
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_copy_of_a_voter_that_is_a_quorum_becomes_a_backup_and_its_learner_returns() {
     let run = async |disk: fn() -> Disk| {
         let root = tempfile::tempdir().unwrap();
@@ -109,7 +109,7 @@ async fn the_copy_of_a_voter_that_is_a_quorum_becomes_a_backup_and_its_learner_r
     join_all(DISKS.map(run)).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_survivor_gives_up_a_failed_recovery_and_returns_without_its_database() {
     let run = async |disk: fn() -> Disk| {
         let root = tempfile::tempdir().unwrap();
@@ -139,7 +139,7 @@ async fn a_survivor_gives_up_a_failed_recovery_and_returns_without_its_database(
     join_all(DISKS.map(run)).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_recovery_continues_from_the_database() {
     let (root, cluster) = (tempfile::tempdir().unwrap(), MemoryCluster::named(2));
     let survivor = || configure(cluster.node(1).data(root.path()), Protocol::Raft);

@@ -67,7 +67,7 @@ impl Durable for Next {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_upgrade_outlasts_a_power_cut_and_the_loss_of_a_database() {
     let marked = Marked::new(Protocol::Raft).await;
     let start = |id: u64, node| {
@@ -102,7 +102,7 @@ async fn an_upgrade_outlasts_a_power_cut_and_the_loss_of_a_database() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_skipped_entry_stays_skipped_after_a_power_cut() {
     let mut marked = Marked::new(Protocol::Raft).await;
     marked.assert_agreement().await;
