@@ -3,7 +3,8 @@
     python3 .ci/released.py interface COMMIT    its public items and features are still there
     python3 .ci/released.py programs COMMIT     its programs compile
     python3 .ci/released.py tests COMMIT        its integration tests pass, also those with servers
-    python3 .ci/released.py changes COMMIT      those of them pass that today's tree has changed or lost
+    python3 .ci/released.py changes COMMIT      those of them pass that today's tree has changed or lost;
+                                                programs on the wall clock are only compiled
     python3 .ci/released.py examples COMMIT     its examples run, and its tests of earlier names pass
     python3 .ci/released.py service COMMIT      builds its `synod-kv` and a node with tables, on its own libraries
 
@@ -84,7 +85,9 @@ def check_programs(tree: Path) -> bool:
 
 def check_tests(tree: Path) -> bool:
     released_exceptions.apply(tree, commit=tree.parent.name)
-    return run_tests(tree, set(test_programs(tree)))
+    select_tests(tree, set(test_programs(tree)))
+    redirect_workspace(tree)
+    return run_tests(tree)
 
 
 def check_changes(tree: Path) -> bool:
@@ -97,15 +100,24 @@ def check_changes(tree: Path) -> bool:
     for root, program in changed.items():
         print(f"{root.relative_to(tree)}: {'all' if program.changed == program.parts else len(program.changed)} of its tests may differ")
     print(f"left out, since today's tests are the same: {len(programs) - len(changed)} of {len(programs)} programs", flush=True)
-    if not changed:
+    steady = {root for root, program in changed.items() if not released_changes.uses_wall_clock(program)}
+    for root in sorted(changed.keys() - steady):
+        print(f"only compiled, since it uses the wall clock: {root.relative_to(tree)}", flush=True)
+    if changed:
+        released_changes.turn_off_unchanged(list(changed.values()))
+        select_tests(tree, set(changed))
+        redirect_workspace(tree)
+        if not cargo(tree, tree, "test", "--no-run", "--test=*"):
+            return False
+    if not steady:
         print(released_changes.NOTHING_DIFFERS)
         return True
-    released_changes.turn_off_unchanged(list(changed.values()))
-    return run_tests(tree, set(changed))
+    select_tests(tree, steady)
+    return run_tests(tree)
 
 
-def run_tests(tree: Path, roots: set[Path]) -> bool:
-    """Runs the test programs that begin at these files."""
+def select_tests(tree: Path, roots: set[Path]) -> None:
+    """Leaves only the test programs that begin at these files in the manifests."""
     for package in packages(tree):
         # Cargo selects programs by a name, which many packages share.
         directory = Path(package["manifest_path"]).parent
@@ -115,7 +127,9 @@ def run_tests(tree: Path, roots: set[Path]) -> bool:
         manifest["package"]["autotests"] = False
         manifest["test"] = [declared.get(name, {"name": name}) for name in names]
         write(directory, manifest)
-    redirect_workspace(tree)
+
+
+def run_tests(tree: Path) -> bool:
     return cargo(tree, tree, "test", "--no-fail-fast", "--test=*", "--", "--include-ignored")
 
 

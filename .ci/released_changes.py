@@ -24,9 +24,12 @@ import released_items
 import sources
 from released_items import Item
 
-NOTHING_DIFFERS = "today's tree has every test of the release unchanged"
+NOTHING_DIFFERS = "no test of the release is left to run"
 
 COMMENT = re.compile(r"^ *(//.*)?\n", re.MULTILINE)
+
+# The signs of a test on the wall clock: a runtime that is not paused, a sleep, a process or a server.
+WALL_CLOCK = re.compile(r"#\[tokio::test(?!\(start_paused)|thread::sleep|Command::new|trials::")
 
 # The attribute that makes a function a test.
 TEST = re.compile(r"^ *#\[(\w+::)?test\b.*\]\n", re.MULTILINE)
@@ -106,6 +109,11 @@ def compare(release: Path, today: Path, package: Path, root: Path, own_code: lis
     names = {name for it in own for _, lines in TRIALS.findall(it.item.code) for name in re.findall(r"(\w+),", lines)}
     names.update(name for it in own if it.item.name == "main" for name in TRIAL.findall(it.item.code))
     return Program(own, [it for it in own if it in changed and (it.item.is_test or it.item.name in names or is_opaque(it.item))])
+
+
+def uses_wall_clock(program: Program) -> bool:
+    """Returns whether the verdict of a program may depend on the speed of the machine."""
+    return any(WALL_CLOCK.search(it.item.attributes + it.item.code) for it in program.parts)
 
 
 @cache

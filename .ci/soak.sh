@@ -9,3 +9,8 @@ stage_soak_keeper() { soak zab keeper; }
 soak() {
     SYNOD_PROTOCOL=$1 cargo test -p synod-kv --test processes -- --soak "$2" 45
 }
+
+# The same clients and checks on virtual time, with each combination of a state, a protocol and a disaster.
+stage_campaign() {
+    cargo test --config profile.test.opt-level=2 -p synod-kv --test processes -- --campaign 60 5
+}

@@ -53,9 +53,8 @@ provide_service() {
 }
 
 # The integration tests of the newest release pass on today's libraries. Those that today's tree has unchanged have run already.
+# Programs on the wall clock are only compiled.
 stage_released_tests() {
-    install_programs
-    provide_service "$newest"
     checked python3 .ci/released.py changes "$newest"
 }
 
@@ -311,7 +310,7 @@ stage_tla() {
         --exporter "$CARGO_TARGET_DIR/debug/examples/tla_trace"
 }
 
-# Each integration test of the newest release, in case `released_tests` has overlooked a change.
+# Each integration test of the newest release, also those that `released_tests` only compiles.
 stage_all_released_tests() {
     install_programs
     provide_service "$newest"

@@ -192,6 +192,13 @@ class ReleasedChanges(unittest.TestCase):
             with self.subTest(addition):
                 self.assertEqual(released_changes.only_adds_items("more", root / "today", root / "release"), expected)
 
+    def test_only_a_paused_runtime_is_off_the_wall_clock(self) -> None:
+        for attribute, expected in [("test", False), ("tokio::test(start_paused = true)", False), ("tokio::test", True)]:
+            root = Path(self.enterContext(tempfile.TemporaryDirectory()))
+            write(root, {**self.TREE, "p/tests/it/b.rs": f"#[{attribute}]\nfn two() {{}}\n"})
+            program = released_changes.compare(root, root, root / "p", root / self.MAIN, [])
+            self.assertEqual(released_changes.uses_wall_clock(program), expected, attribute)
+
     def test_only_the_changed_tests_stay_on(self) -> None:
         program = self.compare("p/tests/it/b.rs", "port", "address")
         released_changes.turn_off_unchanged([program])
