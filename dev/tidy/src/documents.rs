@@ -239,10 +239,18 @@ pub(crate) fn quotations(tree: &Tree) -> Vec<String> {
             "docs/using/registry.md",
             "servers/synod/examples/registry.rs",
         ),
+        (
+            "docs/using/testing.md#A cluster in memory",
+            "servers/synod/examples/registry.rs",
+        ),
         ("README.md", "servers/synod/README.md"),
     ] {
         let compiled = bare(tree.text(source).unwrap_or_default());
-        let blocks = tree.text(page).unwrap_or_default().split("```");
+        // With a heading, only that section counts.
+        let (page, heading) = page.split_once('#').unwrap_or((page, ""));
+        let sections = tree.text(page).unwrap_or_default().split("\n## ");
+        let sections = sections.filter(|it| it.starts_with(heading));
+        let blocks = sections.flat_map(|it| it.split("```"));
         for code in blocks.filter_map(|block| block.strip_prefix("rust\n")) {
             if !compiled.contains(&bare(code)) {
                 let first = code.lines().next().unwrap_or_default();

@@ -136,3 +136,95 @@ fn a_silent_worker_expires() {
         assert_eq!(registry.query(&"mail".into()).len(), workers);
     }
 }
+
+#[cfg(test)]
+mod on_virtual_time {
+    use synod::test::{MemoryCluster, Rng};
+    use tokio::time::sleep;
+
+    use super::*;
+
+    fn worker() -> Worker {
+        let (service, address) = ("mail".into(), "a:25".into());
+        Worker { service, address }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_node_starts_again() -> Result<(), Error> {
+        let cluster = MemoryCluster::named(3);
+        let mut servers = cluster
+            .start(|_number, node| node.start(Registry::default()))
+            .await?;
+        let client = cluster.client().connect::<Registry>().await?;
+        let admin = cluster.client().build_admin()?;
+
+        // node-1 stops, and starts again with its data.
+        servers[0].shutdown().await?;
+        servers[0] = cluster.node(1).start(Registry::default()).await?;
+        assert!(client.submit(Command::Renew(worker())).await?);
+        assert_eq!(admin.members().await?.voters.len(), 3);
+        Ok(())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_worker_that_is_cut_off_loses_its_lease() -> Result<(), Error> {
+        let cluster = MemoryCluster::named(3);
+        let servers = cluster
+            .start(|_, node| node.start(Registry::default()))
+            .await?;
+        let client = cluster.client().connect::<Registry>().await?;
+        let outage = async {
+            sleep(TIME_TO_LIVE * 2).await;
+            assert_eq!(client.query("mail").await?.len(), 1);
+
+            cluster.isolate(1);
+            sleep(TIME_TO_LIVE * 2).await;
+            assert_eq!(client.query("mail").await?.len(), 0);
+
+            cluster.reconnect(1);
+            sleep(TIME_TO_LIVE).await;
+            assert_eq!(client.query("mail").await?.len(), 1);
+            Ok(())
+        };
+        // The worker runs on the host of node 1.
+        tokio::select! {
+            biased;
+            ended = work(servers[0].client(), worker()) => ended,
+            checked = outage => checked,
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_worker_keeps_its_lease_under_random_faults() -> Result<(), Error> {
+        let seed = std::env::var("SEED").map_or(Ok(1), |it| it.parse())?;
+        let cluster = MemoryCluster::named(3).seed(seed);
+        let start = |number| cluster.node(number).start(Registry::default());
+        let mut servers = cluster.start(|number, _| start(number)).await?;
+        let client = cluster.client().connect::<Registry>().await?;
+        client.submit(Command::Renew(worker())).await?;
+        let mut answers = client.watch("mail");
+        answers.next().await;
+
+        let faults = async {
+            let mut rng = Rng::new(seed);
+            for _ in 0..20 {
+                let number = rng.within(1, 3);
+                cluster.isolate(number);
+                if rng.below(2) == 0 {
+                    cluster.crash(number);
+                    servers[number as usize - 1] = start(number).await?;
+                }
+                sleep(Duration::from_millis(rng.below(3000))).await;
+                cluster.reconnect(number);
+                servers[number as usize - 1].ready(TIME_TO_LIVE).await?;
+            }
+            Ok(())
+        };
+        tokio::select! {
+            biased;
+            ended = work(client.clone(), worker()) => ended,
+            changed = answers.next() => panic!("the workers are now {changed:?}"),
+            survived = faults => survived,
+        }
+    }
+}

@@ -17,6 +17,7 @@ cargo test -p synod-kv --test processes -- COMMAND
   --record PROGRAM    record the released program in tests/released
   --empty-volumes N   empty the volumes of N StatefulSets at seeded times
   --soak tables|memory|keeper MINUTES
+  --campaign SEEDS MINUTES   soaks on virtual time, each of this length
   --measure baseline|hung-leader|transfer|graceful-stop ROUNDS
   --measure sync-stalls SECONDS";
 
@@ -28,8 +29,10 @@ pub(crate) fn run(words: &[&str], settings: Settings) -> Option<Result<(), Strin
         ["--record", program] => with_released(program, settings, upgrade::record::run),
         ["--measure", what, count] => measure(what, count, settings),
         ["--soak", subject, minutes] => soak::command(subject, minutes, settings),
+        ["--campaign", seeds, minutes] => soak::campaign::command(seeds, minutes, settings),
+        [soak::campaign::ONE, seconds, bug] => soak::campaign::one(seconds, bug, settings),
         [
-            "--soak" | "--upgrade" | "--empty-volumes" | "--record" | "--measure",
+            "--soak" | "--campaign" | "--upgrade" | "--empty-volumes" | "--record" | "--measure",
             ..,
         ] => Err(USAGE.into()),
         _ => return None,

@@ -19,6 +19,8 @@
 //! | `commands`, `measure` | commands that are not tests |
 #![allow(clippy::unwrap_used, reason = "tests fail loudly")]
 
+#[path = "../../../../servers/synod/tests/processes/cables.rs"]
+mod cables;
 mod cluster;
 mod commands;
 mod demo;

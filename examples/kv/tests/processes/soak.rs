@@ -1,28 +1,39 @@
-//! A soak: three processes under a steady load and seeded faults, for any length of time.
+//! A soak: three processes under a steady load and seeded faults, for any length of time. The
+//! same clients and checks also run against servers on virtual time.
 //!
 //! | module | has |
 //! |---|---|
 //! | `run` | the settings, and the record of what has happened |
 //! | `node` | the program of a node, which is this test program |
-//! | `rounds` | the faults and the work of an operator |
+//! | `state`, `database` | the replicated state in memory, in tables and in a database |
+//! | `rounds`, `hosts` | the faults and the work of an operator, on processes and on virtual time |
+//! | `oversight` | the questions that both ask of the nodes |
+//! | `campaign` | many seeds on virtual time |
 //! | `registers` | the histories, and their check by Porcupine |
-//! | `service`, `keeper` | the clients of each subject, with our own checks |
+//! | `service`, `changes`, `keeper` | the clients of each subject, with our own checks |
 //! | `growth`, `page` | the curves with their check, and their picture |
 
+pub(crate) mod campaign;
+mod changes;
+mod database;
 mod growth;
+mod hosts;
 mod keeper;
 mod node;
+mod oversight;
 mod page;
 mod registers;
 mod rounds;
 mod run;
 mod service;
+mod state;
 
 use std::num::NonZeroU32;
 use std::path::Path;
 
 use futures::{StreamExt as _, TryFutureExt as _};
 use libtest_mimic::Trial;
+use synod::LogIndex;
 use tokio::time::sleep;
 
 use crate::cluster::{Cluster, Layout};
@@ -116,7 +127,11 @@ pub(crate) fn trials(settings: Settings) -> impl Iterator<Item = Trial> {
         growth::a_slow_leak_shows_under_cycles_that_pass();
         Ok(())
     });
-    sound.into_iter().chain(planted).chain([curves])
+    sound
+        .into_iter()
+        .chain(planted)
+        .chain([curves])
+        .chain(campaign::trials(settings))
 }
 
 async fn play(soak: Soak, dir: &Path) -> Result<(), String> {
@@ -161,7 +176,9 @@ async fn play(soak: Soak, dir: &Path) -> Result<(), String> {
 async fn under_load(run: &Run, rounds: &mut Rounds<'_>, windows: &Windows<'_>) -> Result {
     rounds.found().await?;
     let mut clients = match run.soak.subject {
-        Subject::Tables | Subject::Memory => service::clients(run, windows),
+        Subject::Tables | Subject::Memory | Subject::Database => {
+            service::clients(run, windows, LogIndex::START)
+        }
         Subject::Keeper => keeper::clients(run, windows).await?,
     };
     tokio::select! {

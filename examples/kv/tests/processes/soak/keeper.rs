@@ -11,9 +11,9 @@ use futures::future::{join_all, try_join_all};
 use synod_core::NodeId;
 use zookeeper_client::{Acls, Client, CreateMode, Error, Stat};
 
-use super::node::Register;
 use super::registers::{Registers, Windows, Written};
 use super::run::{BALLAST_ROWS, Clients, ENDURANCE, Result, Run, ensure, list};
+use super::state::Register;
 use queue::{Contender, retry};
 
 pub(super) async fn clients<'a>(run: &'a Run, windows: &'a Windows<'_>) -> Result<Clients<'a>> {

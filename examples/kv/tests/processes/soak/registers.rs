@@ -14,8 +14,8 @@ use porcupine_rs::{CheckResult, Model, Operation};
 use synod_core::NodeId;
 use tokio::time::{sleep, timeout};
 
-use super::node::Register;
 use super::run::{CLIENTS, ENDURANCE, Result, Run};
+use super::state::Register;
 
 const WINDOW: Duration = Duration::from_secs(2);
 
@@ -127,10 +127,22 @@ impl<'a> Windows<'a> {
     /// Reads once, through a client that stays with `node` even if that is cut off.
     pub(super) async fn read(&self, client: &impl Registers, node: NodeId) -> Result {
         let names = ["reads on node 1", "reads on node 2", "reads on node 3"];
-        let answered = self.run.activity(names[usize::try_from(node.0)? - 1]);
+        let read = async |key: &str| client.read(key).await;
+        self.read_by(read, node, names[usize::try_from(node.0)? - 1])
+            .await
+    }
+
+    /// Reads once, in any linearizable way.
+    pub(super) async fn read_by(
+        &self,
+        read: impl AsyncFn(&str) -> Result<Option<Register>>,
+        node: NodeId,
+        activity: &'static str,
+    ) -> Result {
+        let answered = self.run.activity(activity);
         let window = self.current().await;
         let since = self.run.start.elapsed();
-        if let Some(seen) = client.read(&window.key).await? {
+        if let Some(seen) = read(&window.key).await? {
             self.record(&window, since, Call::Read(seen));
             self.time(node, since);
             answered();
@@ -152,7 +164,11 @@ impl<'a> Windows<'a> {
             let history = window.history.borrow().clone();
             let length = history.len() as u64;
             let check = move || porcupine_rs::check_operations_timeout(&history, ENDURANCE);
-            let verdict = tokio::task::spawn_blocking(check).await?;
+            let verdict = match self.run.cables {
+                // The end of another thread would come at no fixed step of the run.
+                Some(_) => check(),
+                None => tokio::task::spawn_blocking(check).await?,
+            };
             if verdict != CheckResult::Ok {
                 // This function would report a time-out as `Illegal`, so it only makes the picture.
                 let (_, details) =

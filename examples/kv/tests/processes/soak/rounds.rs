@@ -7,13 +7,14 @@ use std::fs::{self, File};
 use std::sync::Arc;
 use std::time::Duration;
 
-use synod::{Admin, ClientBuilder};
+use synod::Admin;
 use synod_core::NodeId;
 use synod_core::machine::Rng;
 use synod_kv::Shared;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
-use super::run::{Bug, ENDURANCE, Result, Run, Stretch, Subject, ensure, list, name};
+use super::oversight::{Oversight, POLL};
+use super::run::{Bug, Result, Run, Stretch, Subject, ensure, name};
 use crate::cluster::Cluster;
 use crate::faults::Faults;
 use crate::plan::{self, Kind, Step};
@@ -21,12 +22,9 @@ use crate::trial::{self, PATIENCE};
 
 const SURVIVOR: NodeId = NodeId(1);
 
-const BURST: Duration = Duration::from_secs(3);
+pub(super) const BURST: Duration = Duration::from_secs(3);
 
-/// The interval between two questions to the nodes.
-const POLL: Duration = Duration::from_millis(200);
-
-const KINDS: &[Kind] = &[
+pub(super) const KINDS: &[Kind] = &[
     Kind::Kill,
     Kind::KillLeader,
     Kind::KillAll,
@@ -71,10 +69,9 @@ impl<'a> Rounds<'a> {
     pub(super) fn new(run: &'a Run, cluster: Cluster) -> Self {
         let seed = run.soak.settings.seed;
         let shared = Shared::new(Arc::clone(&run.layout.clients), seed, PATIENCE);
-        let admin = ClientBuilder::any_cluster(list(&run.layout.clients)).build_admin();
         Self {
             faults: Faults::new(&shared),
-            admin: admin.unwrap().with_timeout(ENDURANCE),
+            admin: run.admin(),
             rng: Rng::new(seed),
             spared: None,
             run,
@@ -134,21 +131,6 @@ impl<'a> Rounds<'a> {
         self.compare().await
     }
 
-    /// Waits for one more success of each activity. The next fault could release one that hangs.
-    async fn all_work(&mut self) -> Result {
-        let before = self.run.record.borrow().answered.clone();
-        self.until(async |rounds| {
-            for (activity, count) in &rounds.run.record.borrow().answered {
-                ensure!(
-                    Some(count) > before.get(activity),
-                    "no {activity} since the last fault"
-                );
-            }
-            Ok(())
-        })
-        .await
-    }
-
     pub(super) fn stop(mut self) -> Result {
         self.faults.conclude(&self.cluster);
         for name in [
@@ -199,7 +181,7 @@ impl<'a> Rounds<'a> {
                     &mut self.cluster,
                     &self.shared,
                 )?;
-                self.mark(format!("{:?}", step.kind));
+                self.run.mark(step.kind);
             }
         }
         self.faults.heal(&mut self.cluster, &self.shared)?;
@@ -212,7 +194,7 @@ impl<'a> Rounds<'a> {
         let first = usize::try_from(self.rng.below(nodes.len() as u64))?;
         nodes.rotate_left(first);
         let node = nodes[0];
-        self.mark(format!("{task:?}"));
+        self.run.mark(task);
         self.faults.done.push(format!(
             "{:?}: {task:?} of {node}",
             self.run.start.elapsed()
@@ -276,83 +258,29 @@ impl<'a> Rounds<'a> {
         .await
     }
 
-    /// Waits until each node is ready, and knows the three processes as the only members.
-    async fn whole(&mut self) -> Result {
-        self.until(async |rounds| {
-            for node in rounds.run.layout.nodes() {
-                let (admin, id) = rounds.ask(node).await?;
-                admin.ready(id.0).await?;
-                let status = admin.status(id.0).await?;
-                let is_whole = status.voters.len() == 3 && status.learners.is_empty();
-                ensure!(
-                    is_whole && status.voters.contains(&id),
-                    "{node} has {status:?}"
-                );
-            }
-            Ok(())
-        })
-        .await
-    }
-
-    async fn compare(&mut self) -> Result {
-        let compared = self.until(async |rounds| {
-            let compared = rounds.admin.verify().await?;
-            ensure!(
-                compared.digests.len() == 3 || compared.has_difference(),
-                "{compared}"
-            );
-            Ok(compared)
+    fn begin_stretch(&self, name: &'static str, except: &'static [u64]) {
+        let start = self.run.now();
+        self.run.record.borrow_mut().stretches.push(Stretch {
+            name,
+            start,
+            except,
         });
-        let compared = compared.await?;
-        ensure!(!compared.has_difference(), "{compared}");
-        self.run.count("comparisons of the replicas", 1);
-        Ok(())
+    }
+}
+
+impl Oversight for Rounds<'_> {
+    fn run(&self) -> &Run {
+        self.run
     }
 
-    /// Returns the running node that leads the latest term.
-    async fn leader(&self) -> Option<NodeId> {
-        let term = async |node| {
-            let (admin, id) = self.ask(node).await.ok()?;
-            let status = admin.status(id.0).await.ok()?;
-            (status.role == "leader").then_some((status.era, node))
-        };
-        let terms = self
-            .cluster
-            .running()
-            .into_iter()
-            .map(|node| timeout(3 * POLL, term(node)));
-        let terms = futures::future::join_all(terms).await;
-        terms
-            .into_iter()
-            .flatten()
-            .flatten()
-            .max()
-            .map(|(_, node)| node)
+    fn admin(&self) -> &Admin {
+        &self.admin
     }
 
-    /// Connects to one node, and returns the id that it has on its present disk.
-    async fn ask(&self, node: NodeId) -> Result<(Admin, NodeId)> {
-        let builder = ClientBuilder::any_cluster(&self.run.layout.clients[&node]);
-        let admin = builder
-            .discover(false)
-            .build_admin()?
-            .with_timeout(PATIENCE);
-        let id = admin.roster().await?.node;
-        Ok((admin, id))
+    fn running(&self) -> Vec<NodeId> {
+        self.cluster.running()
     }
 
-    async fn until<T>(&mut self, attempt: impl AsyncFn(&Self) -> Result<T>) -> Result<T> {
-        let since = Instant::now();
-        loop {
-            match attempt(self).await {
-                Ok(value) => return Ok(value),
-                Err(why) => ensure!(since.elapsed() < ENDURANCE, "after {ENDURANCE:?}: {why}"),
-            }
-            self.wait(POLL).await?;
-        }
-    }
-
-    /// Lets time pass, and fails if a node ends by itself.
     async fn wait(&mut self, time: Duration) -> Result {
         let since = Instant::now();
         while since.elapsed() < time {
@@ -363,22 +291,5 @@ impl<'a> Rounds<'a> {
             sleep(time.min(POLL)).await;
         }
         Ok(())
-    }
-
-    fn mark(&self, fault: String) {
-        self.run
-            .record
-            .borrow_mut()
-            .faults
-            .push((self.run.now(), fault));
-    }
-
-    fn begin_stretch(&self, name: &'static str, except: &'static [u64]) {
-        let start = self.run.now();
-        self.run.record.borrow_mut().stretches.push(Stretch {
-            name,
-            start,
-            except,
-        });
     }
 }

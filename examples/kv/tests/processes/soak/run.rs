@@ -1,19 +1,21 @@
 //! The settings of a soak, and the record that its parts share.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::str::FromStr;
 use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
 use futures::stream::FuturesUnordered;
 use serde::{Deserialize, Serialize};
+use synod::{Admin, ClientBuilder};
 use synod_core::NodeId;
 use synod_core::machine::Rng;
 use synod_kv::Addresses;
 use synod_testkit::net::free_address;
 use tokio::time::{Instant, sleep};
 
+use crate::cables::Cables;
 use crate::cluster::Layout;
 use crate::trial::Settings;
 
@@ -45,6 +47,8 @@ pub(super) use ensure;
 pub(super) enum Subject {
     Tables,
     Memory,
+    /// Only on virtual time.
+    Database,
     Keeper,
 }
 
@@ -88,6 +92,8 @@ pub(super) struct Soak {
     pub(super) length: Duration,
     pub(super) settings: Settings,
     pub(super) bug: Option<Bug>,
+    /// The nodes up to this one have a state. A further one is a witness.
+    pub(super) replicas: u64,
 }
 
 impl Soak {
@@ -97,6 +103,7 @@ impl Soak {
             length: Duration::from_secs(seconds),
             settings,
             bug: None,
+            replicas: 3,
         }
     }
 
@@ -156,6 +163,16 @@ pub(super) struct Run {
     /// The latencies since the last sample: of reads for each node, and of writes for [`CLIENTS`].
     pub(super) latencies: RefCell<BTreeMap<NodeId, Vec<Duration>>>,
     pub(super) start: Instant,
+    /// The network, if the run is on virtual time.
+    pub(super) cables: Option<Cables>,
+    /// The time since which the operator only waits for the clients.
+    pub(super) calm_since: Cell<Option<Instant>>,
+    /// The time before the command of each timer and lease that has not fired.
+    pub(super) armed: RefCell<BTreeMap<u64, Instant>>,
+    /// The greatest token in the feed. It must not fall, even in a restored cluster.
+    pub(super) token: Cell<u64>,
+    /// The latest ids. None may repeat there either.
+    pub(super) ids: RefCell<BTreeSet<u64>>,
     rng: RefCell<Rng>,
     serial: Cell<u64>,
 }
@@ -172,11 +189,45 @@ impl Run {
             processes: RefCell::default(),
             latencies: RefCell::default(),
             start: Instant::now(),
+            cables: None,
+            calm_since: Cell::default(),
+            armed: RefCell::default(),
+            token: Cell::default(),
+            ids: RefCell::default(),
             rng: RefCell::new(Rng::new(soak.settings.seed)),
             serial: Cell::new(0),
             soak,
             layout,
         }
+    }
+
+    /// Returns the builder of a client that knows these nodes at first.
+    pub(super) fn client(&self, nodes: impl IntoIterator<Item = u64>) -> ClientBuilder {
+        if let Some(cables) = &self.cables {
+            return cables.client(nodes);
+        }
+        let addresses = nodes
+            .into_iter()
+            .map(|it| &*self.layout.clients[&NodeId(it)]);
+        let list = Vec::from_iter(addresses).join(",");
+        match self.soak.subject {
+            Subject::Keeper => ClientBuilder::any_cluster(list),
+            Subject::Tables | Subject::Memory | Subject::Database => {
+                ClientBuilder::new("soak", list)
+            }
+        }
+    }
+
+    pub(super) fn admin(&self) -> Admin {
+        self.client(1..=3)
+            .build_admin()
+            .unwrap()
+            .with_timeout(ENDURANCE)
+    }
+
+    pub(super) fn mark(&self, fault: impl std::fmt::Debug) {
+        let fault = (self.now(), format!("{fault:?}"));
+        self.record.borrow_mut().faults.push(fault);
     }
 
     pub(super) fn now(&self) -> f64 {
@@ -217,9 +268,9 @@ impl Run {
         sleep(Duration::from_millis(self.below(2 * mean))).await;
     }
 
-    /// Returns 32 KiB that cannot be compressed.
+    /// Returns 32 KiB that cannot be compressed. On virtual time, 1 KiB leaves more time for faults.
     pub(super) fn ballast(&self) -> Vec<u8> {
-        (0..4096)
+        (0..if self.cables.is_some() { 128 } else { 4096 })
             .flat_map(|_| self.below(u64::MAX).to_le_bytes())
             .collect()
     }

@@ -1,6 +1,5 @@
 //! The clients of a server. All but the visitors live as long as the run.
 
-use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -11,35 +10,40 @@ use synod::id::{Segments, TokioClock};
 use synod::limit::Quota;
 use synod::limit::distributed::{Distributed, Outage};
 use synod::lock::Locks;
-use synod::{ClientBuilder, LogIndex, NodeId, ReadLevel, RequestError};
+use synod::{LogIndex, NodeId, ReadLevel, RequestError};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-use super::node::{Command, ORDERED, Register, State};
+use super::changes;
 use super::registers::{Registers, Windows, Written};
-use super::run::{BALLAST_ROWS, Bug, Clients, ENDURANCE, Result, Run, ensure, list};
+use super::run::{BALLAST_ROWS, Bug, Clients, ENDURANCE, Result, Run, ensure};
+use super::state::{Command, ORDERED, Register, State, TIMER};
+use crate::cables::{self, Cables, Fault};
 use crate::trial::PATIENCE;
 
 type Client = synod::Client<State>;
 
-pub(super) fn clients<'a>(run: &'a Run, windows: &'a Windows<'_>) -> Clients<'a> {
+/// The register of the weaker reads.
+pub(super) const LEVELS: &str = "levels";
+
+/// Returns the clients of a cluster that has had no other ones from the entry `first` on.
+pub(super) fn clients<'a>(run: &'a Run, windows: &'a Windows<'_>, first: LogIndex) -> Clients<'a> {
     let mut clients = Clients::from_iter([
         windows.judge(Hasty(run, connect(run))).boxed_local(),
         joined(run, windows).boxed_local(),
         visitors(run, windows).boxed_local(),
     ]);
     clients.extend(
-        run.layout
-            .peers
-            .keys()
-            .map(|node| reads(run, windows, *node).boxed_local()),
+        (1..=run.soak.replicas).map(|node| reads(run, windows, NodeId(node)).boxed_local()),
     );
     if !run.soak.tests_porcupine() {
         clients.extend([
             ordered(run).boxed_local(),
             weaker_reads(run).boxed_local(),
             watch(run).boxed_local(),
-            feed(run).boxed_local(),
+            feed(run, first).boxed_local(),
+            changes::last_change(run, connect(run)).boxed_local(),
+            changes::failed_calls(run, connect(run)).boxed_local(),
             fenced(run, "fenced commands of one holder").boxed_local(),
             fenced(run, "fenced commands of the other").boxed_local(),
             limits(run).boxed_local(),
@@ -51,8 +55,8 @@ pub(super) fn clients<'a>(run: &'a Run, windows: &'a Windows<'_>) -> Clients<'a>
 }
 
 /// Returns a client that waits out each outage.
-fn connect(run: &Run) -> Client {
-    let client = ClientBuilder::new("soak", list(&run.layout.clients)).build();
+pub(super) fn connect(run: &Run) -> Client {
+    let client = run.client(1..=3).build();
     client.unwrap().with_timeout(ENDURANCE)
 }
 
@@ -114,22 +118,34 @@ async fn visitors(run: &Run, windows: &Windows<'_>) -> Result {
         }
         client.1.close().await;
 
-        let builder = ClientBuilder::new("soak", list(&run.layout.clients));
+        let cables = run
+            .cables
+            .as_ref()
+            .map(|it| Cables::new(it.cluster.clone()));
+        let builder = cables
+            .as_ref()
+            .map_or_else(|| run.client(1..=3), |it| it.client(1..=3));
         let crashes = async {
             let client: Client = builder.build().unwrap().with_timeout(PATIENCE);
             _ = client.submit(Command::Write("crashed".into(), 0)).await;
         };
-        // The runtime ends before the dropped client can close its session.
-        tokio::task::spawn_blocking(|| crate::trial::runtime().block_on(crashes)).await?;
+        // The runtime or the network ends before the dropped client can close its session.
+        if let Some(cables) = cables {
+            crashes.await;
+            cables.surround(cables::CLIENTS, 1..=3, Some(Fault::Cut));
+        } else {
+            tokio::task::spawn_blocking(|| crate::trial::runtime().block_on(crashes)).await?;
+        }
         run.count("clients that came and went", 2);
     }
 }
 
 async fn reads(run: &Run, windows: &Windows<'_>, node: NodeId) -> Result {
-    let builder = ClientBuilder::new("soak", &run.layout.clients[&node]);
+    let builder = run.client([node.0]);
     let client = Hasty(run, builder.discover(false).build()?);
     loop {
-        windows.read(&client, node).await?;
+        // The client joins reads that begin together.
+        try_join_all((0..=run.below(2)).map(|_| windows.read(&client, node))).await?;
         run.pause(if run.soak.tests_porcupine() { 10 } else { 100 })
             .await;
     }
@@ -158,25 +174,26 @@ async fn ordered(run: &Run) -> Result {
 
 /// Checks the promise of each weaker level, through another client than the writer.
 async fn weaker_reads(run: &Run) -> Result {
-    const KEY: &str = "levels";
     let answered = run.activity("weaker reads");
     let [writer, reader] = [connect(run), connect(run)];
     let bound = Duration::from_millis(200);
     let mut value = 0;
     loop {
         value += 1;
-        writer.submit(Command::Write(KEY.into(), value)).await??;
+        writer
+            .submit(Command::Write(LEVELS.into(), value))
+            .await??;
         let (least, seen) = match value % 3 {
-            0 => (0, reader.query_at(KEY, ReadLevel::Stale).await?),
+            0 => (0, reader.query_at(LEVELS, ReadLevel::Stale).await?),
             1 => (
                 value,
                 reader
-                    .query_at(KEY, ReadLevel::Session(writer.token()))
+                    .query_at(LEVELS, ReadLevel::Session(writer.token()))
                     .await?,
             ),
             _ => {
                 sleep(bound).await;
-                (value, reader.query_within(KEY, bound).await?)
+                (value, reader.query_within(LEVELS, bound).await?)
             }
         };
         let is_right = seen.writes == seen.value && (least..=value).contains(&seen.value);
@@ -199,13 +216,13 @@ async fn watch(run: &Run) -> Result {
     Ok(())
 }
 
-/// Follows all commands: none is missing or repeated, tokens never fall, and each timer fires once.
-async fn feed(run: &Run) -> Result {
+/// Follows all commands: none is missing or repeated, tokens never fall, and each timer fires once
+/// and no lease early.
+async fn feed(run: &Run, first: LogIndex) -> Result {
     let answered = run.activity("commands in the feed");
     let fired = run.activity("timers and leases");
-    let mut feed = connect(run).feed(LogIndex::START);
+    let mut feed = connect(run).feed(first);
     let mut ordered = 0;
-    let mut newest = 0;
     let mut armed = BTreeSet::new();
     while let Some(applied) = feed.next().await {
         let applied = applied?;
@@ -219,19 +236,24 @@ async fn feed(run: &Run) -> Result {
                 );
             }
             Command::Fenced(token) => {
+                let newest = run.token.replace(token);
                 ensure!(
                     token >= newest,
                     "an old fence, {token}, has passed after {newest}"
                 );
-                newest = token;
             }
             Command::Arm(number) => {
                 armed.insert(number);
                 let oldest = armed.first().unwrap();
                 ensure!(number - oldest < 100, "timer {oldest} does not fire");
             }
-            Command::Fire(number, _) => {
+            Command::Fire(number, due) => {
                 ensure!(armed.remove(&number), "timer {number} has fired twice");
+                let took = run.armed.borrow_mut().remove(&number).unwrap().elapsed();
+                ensure!(
+                    due.is_some() || took >= TIMER,
+                    "lease {number} has ended early, after {took:?}"
+                );
                 fired();
             }
             _ => {}
@@ -322,7 +344,7 @@ async fn limits(run: &Run) -> Result {
 /// Draws ids from two generators, each of which is replaced now and then.
 async fn ids(run: &Run) -> Result {
     let answered = run.activity("ids");
-    let issued = RefCell::new(BTreeSet::new());
+    let issued = &run.ids;
     let generate = async |name| -> Result {
         let segments = Segments::new(connect(run).store(), TokioClock::new()).min_size(4);
         while segments.start_at(name, 1).await.is_err() {
@@ -364,6 +386,7 @@ async fn ballast_and_timers(run: &Run) -> Result {
     let mut timer = 0;
     loop {
         timer += 1;
+        run.armed.borrow_mut().insert(timer, Instant::now());
         client.submit(Command::Arm(timer)).await??;
         for _ in 0..5 {
             client
