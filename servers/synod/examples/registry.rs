@@ -211,7 +211,7 @@ mod on_virtual_time {
                 let number = rng.within(1, 3);
                 cluster.isolate(number);
                 if rng.below(2) == 0 {
-                    cluster.crash(number);
+                    cluster.crash(number).await;
                     servers[number as usize - 1] = start(number).await?;
                 }
                 sleep(Duration::from_millis(rng.below(3000))).await;

@@ -16,7 +16,7 @@ mod old_entries;
 mod options;
 mod origin;
 mod panics;
-mod queries;
+pub(crate) mod queries;
 mod records;
 mod responses;
 mod shared;
@@ -68,7 +68,7 @@ pub(crate) struct Engine {
     /// The views of the application, until the node takes them.
     pub(crate) views: Vec<queries::View>,
     pub(crate) app: Box<dyn App>,
-    options: Options,
+    pub(crate) options: Options,
     cluster: ClusterId,
     /// The id of this node, once it runs.
     node: Option<NodeId>,

@@ -137,6 +137,18 @@ impl Runtime {
         self.sleep_until(self.now() + duration).await;
     }
 
+    /// Lets a call take a millisecond on virtual time, which a loop of such calls would otherwise stop.
+    pub(crate) fn taking_time<'a, T: Send + 'a>(
+        &'a self,
+        call: BoxFuture<'a, T>,
+    ) -> BoxFuture<'a, T> {
+        if !lockstep::is_on() {
+            return call;
+        }
+        let both = futures::future::join(call, self.sleep(Duration::from_millis(1)));
+        both.map(|(outcome, ())| outcome).boxed()
+    }
+
     /// Fails with `TimedOut` if `future` takes longer than `within`.
     pub(crate) async fn timeout_io<T>(
         &self,

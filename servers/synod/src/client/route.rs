@@ -45,11 +45,10 @@ impl Route {
             Self::Local(endpoint, _) if endpoint.outcome.get().is_some() => {
                 ready(Ok(call.response(ClientAnswer::Refused(endpoint.hint())))).boxed()
             }
-            Self::Local(endpoint, term) => endpoint
-                .call(call, *term)
-                .inspect(|_| drop(alive))
-                .map(Ok)
-                .boxed(),
+            Self::Local(endpoint, term) => {
+                let asking = endpoint.call(call, *term).inspect(|_| drop(alive));
+                endpoint.runtime.taking_time(asking.map(Ok).boxed())
+            }
             Self::Remote(remote) if to == ANY_NODE => Box::pin(async move {
                 remote.dialler.start().await;
                 remote.call(epoch, to, call, alive).await
@@ -77,9 +76,8 @@ impl Route {
                     }
                 };
                 let parts = endpoint.call_many(many, *term);
-                parts
-                    .map(move |it| Ok(it.into_iter().map(local).collect()))
-                    .boxed()
+                let parts = parts.map(move |it| Ok(it.into_iter().map(local).collect()));
+                endpoint.runtime.taking_time(parts.boxed())
             }
             #[expect(clippy::needless_question_mark, reason = "it shortens a lifetime")]
             Self::Remote(remote) if to != ANY_NODE => remote

@@ -1,6 +1,7 @@
 //! The settings of an engine.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use synod_core::LogIndex;
@@ -22,6 +23,8 @@ pub(crate) struct Options {
     pub(crate) may_block: bool,
     /// The build of this program, if its state is in tables.
     pub(crate) build_of_tables: Option<String>,
+    /// A token by which a test learns that the engine has dropped the state.
+    pub(crate) token: Option<Arc<()>>,
     /// The names of the nodes, only for messages: they may differ between replicas.
     pub(crate) wording: Wording,
 }

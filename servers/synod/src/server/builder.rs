@@ -5,7 +5,7 @@ pub(super) mod ignored_settings;
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures::future::AbortRegistration;
@@ -412,7 +412,10 @@ pub(crate) fn on_directory(mut builder: ServerBuilder, directory: DataDirectory)
 }
 
 /// Lets a test end the server as a crash does.
-pub(crate) fn until_crash(mut builder: ServerBuilder, crash: AbortRegistration) -> ServerBuilder {
+pub(crate) fn until_crash(
+    mut builder: ServerBuilder,
+    crash: (AbortRegistration, Weak<()>),
+) -> ServerBuilder {
     builder.settings.crash = Some(crash);
     builder
 }

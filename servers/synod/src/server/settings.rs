@@ -3,7 +3,7 @@
 pub(super) mod validation;
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures::future::AbortRegistration;
@@ -31,8 +31,8 @@ pub(super) struct Settings {
     pub(super) name: Option<String>,
     pub(super) peers: String,
     pub(super) data: DataDirectory,
-    /// The signal by which a test crashes the node.
-    pub(super) crash: Option<AbortRegistration>,
+    /// The signal by which a test crashes the node, and a token that the state and its views hold.
+    pub(super) crash: Option<(AbortRegistration, Weak<()>)>,
     pub(super) found: bool,
     pub(super) join: bool,
     pub(super) waits_for_init: bool,

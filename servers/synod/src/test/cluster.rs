@@ -77,6 +77,8 @@ struct Host {
     connections: Vec<AbortHandle>,
     /// The handles that end its servers.
     servers: Vec<AbortHandle>,
+    /// The states of these servers hold clones.
+    token: Arc<()>,
 }
 
 impl MemoryCluster {
@@ -96,14 +98,14 @@ impl MemoryCluster {
     /// type take the number in the name, which is not the id of the node.
     #[must_use]
     pub fn named(size: u64) -> Self {
-        Self {
-            is_named: true,
-            ..Self::new(size)
-        }
+        let mut cluster = Self::new(size);
+        cluster.is_named = true;
+        cluster
     }
 
     /// Chooses another run on virtual time: other election time-outs, delays, identifiers and orders
-    /// of threads. One seed always gives one run. On the wall clock, this does nothing.
+    /// of threads. On a new runtime, one seed always gives one run. On the wall clock, this does
+    /// nothing.
     #[must_use]
     pub fn seed(self, seed: u64) -> Self {
         lockstep::add_seed(seed);
@@ -140,11 +142,11 @@ impl MemoryCluster {
         let listed = (1..=self.size).chain((!is_founder).then_some(node));
         let peers = listed.map(|peer| format!("{prefix}{peer}={},", self.address(peer)));
         let (handle, crash) = AbortHandle::new_pair();
-        let directory = self.host(&self.address(node), |host| {
+        let (directory, token) = self.host(&self.address(node), |host| {
             host.servers.push(handle);
-            host.data.clone()
+            (host.data.clone(), Arc::downgrade(&host.token))
         });
-        on_directory(until_crash(builder, crash), directory)
+        on_directory(until_crash(builder, (crash, token)), directory)
             .peers(String::from_iter(peers))
             .peer_network(self.network(node))
             .client_network(self.interface(self.address(node), CLIENTS))
@@ -180,8 +182,12 @@ impl MemoryCluster {
     /// Cuts the power of a node. Its server ends at once, and [`Server::stopped`] returns an error.
     /// The next builder of the node finds only a random part of the writes that were not synced.
     /// Tables, and a log in a real directory, keep all their writes.
-    pub fn crash(&self, node: u64) {
-        self.host(&self.address(node), |host| {
+    ///
+    /// No method of the state can be interrupted. The future is ready when those under way have
+    /// returned and the state is dropped, so await it before you open the tables or the database
+    /// again. To crash a node that waits in its start, also drop the future of that start.
+    pub fn crash(&self, node: u64) -> impl Future<Output = ()> + Send + use<> {
+        let token = self.host(&self.address(node), |host| {
             let handles = host.servers.drain(..).chain(host.connections.drain(..));
             handles.for_each(|it| it.abort());
             // In a copy, because the threads of the server finish their jobs.
@@ -192,7 +198,17 @@ impl MemoryCluster {
                     copy.put(&name, &left.contents(&name));
                 }
             }
+            std::mem::take(&mut host.token)
         });
+        let token = Arc::downgrade(&token);
+        async move {
+            while let Ok(runtime) = Runtime::current() {
+                runtime.sleep(Duration::from_millis(1)).await;
+                if token.strong_count() == 0 {
+                    break;
+                }
+            }
+        }
     }
 
     /// Gives a node an empty directory for its next start, as after the loss of its disk.
@@ -220,8 +236,16 @@ impl MemoryCluster {
             is_isolated: false,
             connections: Vec::new(),
             servers: Vec::new(),
+            token: Arc::default(),
         };
         access(lock(&self.hosts).entry(address.into()).or_insert_with(new))
+    }
+}
+
+impl Drop for MemoryCluster {
+    fn drop(&mut self) {
+        // This fails the test if a thread has blocked, even if the test tolerates failed requests.
+        _ = lockstep::is_on();
     }
 }
 
@@ -239,7 +263,15 @@ impl MemoryCluster {
 /// }
 /// ```
 pub fn block_on<T>(future: impl Future<Output = T>) -> T {
-    lockstep::wait(future)
+    let was_on = lockstep::is_on();
+    let mut future = std::pin::pin!(future);
+    lockstep::wait(std::future::poll_fn(|cx| {
+        if was_on && !lockstep::is_on() {
+            // The timers of a runtime that has ended would panic, and bury the result of the test.
+            std::panic::resume_unwind(Box::new("the test has ended"));
+        }
+        future.as_mut().poll(cx)
+    }))
 }
 
 /// Delays the chunks of a connection on virtual time, which a loop of requests would otherwise stop.

@@ -159,3 +159,31 @@ fn a_byte_stream_waits_for_its_sink() {
     drop(chunks);
     assert!(write().unwrap().is_err());
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_crash_waits_for_the_methods_of_the_state() {
+    for call in ["commit", "view"] {
+        let (cluster, disk) = (MemoryCluster::new(1), crate::fake::Disk::default());
+        disk.lock().views = 1;
+        let server = cluster.node(1).start_durable(disk.open()).await.unwrap();
+        disk.hold(call);
+        server.client().query(&()).await.unwrap_err();
+
+        let mut crash = Box::pin(cluster.crash(1));
+        assert_says(soon(server.stopped()).await, "crashed");
+        timeout(Duration::from_secs(1), &mut crash)
+            .await
+            .unwrap_err();
+        disk.hold("");
+        timeout(Duration::from_secs(1), crash).await.unwrap();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_local_read_takes_virtual_time() {
+    let servers = start(&MemoryCluster::new(1)).await;
+    servers[0].client().query("a").await.unwrap();
+    let began = tokio::time::Instant::now();
+    servers[0].client().query("a").await.unwrap();
+    assert_eq!(began.elapsed(), Duration::from_millis(1));
+}

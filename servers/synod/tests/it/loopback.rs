@@ -11,7 +11,7 @@ use synod_time::lockstep;
 
 thread_local! {
     /// Each port is a host of this cluster. Each test has a thread of its own.
-    static PORTS: MemoryCluster = MemoryCluster::new(0);
+    static PORTS: &'static MemoryCluster = Box::leak(Box::new(MemoryCluster::new(0)));
 }
 
 /// Returns whether this test runs on virtual time.

@@ -147,7 +147,8 @@ fn many(first: u64, seeds: u64, seconds: u64) -> Result<(), String> {
 }
 
 fn start(seed: u64, seconds: u64, bug: Option<Bug>) -> Result<Summary, String> {
-    let mut program = Program::new(std::env::current_exe().unwrap());
+    // This link stays valid if a build replaces the file during the run.
+    let mut program = Program::new(format!("/proc/{}/exe", std::process::id()));
     program.args([
         ONE,
         &seconds.to_string(),

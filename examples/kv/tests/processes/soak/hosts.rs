@@ -325,7 +325,8 @@ impl<'a> Hosts<'a> {
     }
 
     fn crash(&mut self, node: u64) {
-        self.cables.cluster.crash(node);
+        // A sync of the old database must not delay the next fault.
+        drop(self.cables.cluster.crash(node));
         self.servers.remove(&node).inspect(|it| it.task.abort());
         self.databases
             .entry(node)

@@ -17,6 +17,7 @@ use crate::address_book::AddressBook;
 use crate::client::{RawClient, Route};
 use crate::endpoint::{self, Doors, Endpoint, Gate, Operations, Question, Reachability, Readiness};
 use crate::engine::markers;
+use crate::engine::queries::View;
 use crate::runtime::lock;
 use crate::server::peers::command_compatibility;
 use crate::server::peers::lifecycle_driver::{self, Driver};
@@ -42,7 +43,21 @@ pub(super) async fn serve<L: Log>(joined: Joined<L>, in_use: &InUse, ended: Rele
     } = parts;
 
     let shared = Arc::clone(&engine.shared);
-    let views = std::mem::take(&mut engine.views);
+    let mut views = std::mem::take(&mut engine.views);
+    let (crash, token) = settings.crash.take().unzip();
+    let token = token.and_then(|it| it.upgrade());
+    if let Some(token) = token.clone() {
+        let holding = |view| -> View {
+            // A tuple drops its fields in their order.
+            let mut both: (View, _) = (view, Arc::clone(&token));
+            Box::new(move |query| {
+                let (view, _) = &mut both;
+                view(query)
+            })
+        };
+        views = views.into_iter().map(holding).collect();
+        engine.options.token = Some(token);
+    }
     let founds = restored.state.is_none() && log.status().voters.contains(&settings.id);
     let engine = engine
         .run_as(settings.id)
@@ -110,8 +125,9 @@ pub(super) async fn serve<L: Log>(joined: Joined<L>, in_use: &InUse, ended: Rele
     let (server, observer) = (Arc::clone(&endpoint), settings.observer());
     let reporter = settings.reporter();
     let guards = (cancel_on_drop, peers.links);
-    let crash = settings.crash.take();
     let run = async move {
+        // The log must be closed, too.
+        let _token = token;
         let run = node.with_views(views).run();
         let outcome = match crash {
             None => run.await,
