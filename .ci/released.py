@@ -4,7 +4,7 @@
     python3 .ci/released.py programs COMMIT     its programs compile
     python3 .ci/released.py tests COMMIT        its integration tests pass, also those with servers
     python3 .ci/released.py changes COMMIT      those of them pass that today's tree has changed or lost;
-                                                programs on the wall clock are only compiled
+                                                tests on the wall clock are only compiled
     python3 .ci/released.py examples COMMIT     its examples run, and its tests of earlier names pass
     python3 .ci/released.py service COMMIT      builds its `synod-kv` and a node with tables, on its own libraries
 
@@ -100,9 +100,9 @@ def check_changes(tree: Path) -> bool:
     for root, program in changed.items():
         print(f"{root.relative_to(tree)}: {'all' if program.changed == program.parts else len(program.changed)} of its tests may differ")
     print(f"left out, since today's tests are the same: {len(programs) - len(changed)} of {len(programs)} programs", flush=True)
-    steady = {root for root, program in changed.items() if not released_changes.uses_wall_clock(program)}
-    for root in sorted(changed.keys() - steady):
-        print(f"only compiled, since it uses the wall clock: {root.relative_to(tree)}", flush=True)
+    steady = {root: released_changes.off_wall_clock(program) for root, program in changed.items()}
+    steady = {root: program for root, program in steady.items() if program.changed}
+    print(f"tests on the wall clock are only compiled; {len(steady)} of {len(changed)} programs have others", flush=True)
     if changed:
         released_changes.turn_off_unchanged(list(changed.values()))
         select_tests(tree, set(changed))
@@ -112,7 +112,8 @@ def check_changes(tree: Path) -> bool:
     if not steady:
         print(released_changes.NOTHING_DIFFERS)
         return True
-    select_tests(tree, steady)
+    released_changes.turn_off_unchanged(list(steady.values()))
+    select_tests(tree, set(steady))
     return run_tests(tree)
 
 

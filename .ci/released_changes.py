@@ -111,9 +111,13 @@ def compare(release: Path, today: Path, package: Path, root: Path, own_code: lis
     return Program(own, [it for it in own if it in changed and (it.item.is_test or it.item.name in names or is_opaque(it.item))])
 
 
-def uses_wall_clock(program: Program) -> bool:
-    """Returns whether the verdict of a program may depend on the speed of the machine."""
-    return any(WALL_CLOCK.search(it.item.attributes + it.item.code) for it in program.parts)
+def off_wall_clock(program: Program) -> Program:
+    """Leaves those of the changed tests whose verdict cannot depend on the speed of the machine."""
+    timed = with_users({it for it in program.parts if WALL_CLOCK.search(it.item.attributes + it.item.code)}, program.parts)
+    # Single tests of a harness of our own, or of a macro, cannot be told apart.
+    if any(it.item.name == "main" or is_opaque(it.item) and "#[" in it.item.code for it in timed):
+        return Program(program.parts, changed=[])
+    return Program(program.parts, [it for it in program.changed if it not in timed and (it.item.is_test or is_opaque(it.item))])
 
 
 @cache

@@ -53,7 +53,7 @@ provide_service() {
 }
 
 # The integration tests of the newest release pass on today's libraries. Those that today's tree has unchanged have run already.
-# Programs on the wall clock are only compiled.
+# Tests on the wall clock are only compiled.
 stage_released_tests() {
     checked python3 .ci/released.py changes "$newest"
 }

@@ -197,7 +197,9 @@ class ReleasedChanges(unittest.TestCase):
             root = Path(self.enterContext(tempfile.TemporaryDirectory()))
             write(root, {**self.TREE, "p/tests/it/b.rs": f"#[{attribute}]\nfn two() {{}}\n"})
             program = released_changes.compare(root, root, root / "p", root / self.MAIN, [])
-            self.assertEqual(released_changes.uses_wall_clock(program), expected, attribute)
+            left = released_changes.off_wall_clock(released_changes.Program(program.parts, program.parts))
+            names = {it.item.name for it in left.changed}
+            self.assertEqual(("one" in names, "two" not in names), (True, expected), attribute)
 
     def test_only_the_changed_tests_stay_on(self) -> None:
         program = self.compare("p/tests/it/b.rs", "port", "address")
