@@ -126,6 +126,9 @@ impl<S: Stream<Item = Outcome>> Driver<S> {
                 // The session is open.
                 Next::Continue if self.order.results.is_empty() => {
                     _ = timeout(runtime, end.since(runtime.now()), route.learn_key()).await;
+                    if runtime.now() >= end {
+                        break ClientError::TimedOut;
+                    }
                 }
                 Next::Continue => return Ok(()),
                 Next::Fail(error) => break error,

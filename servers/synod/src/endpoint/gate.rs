@@ -237,6 +237,10 @@ impl Gate {
         since: u32,
         readiness: &Readiness,
     ) -> Option<ClientAnswer> {
+        // A witness never learns the version of the cluster.
+        if self.engine.lock().comparisons.is_witness {
+            return Some(ClientAnswer::NotLeader);
+        }
         for pause in [Duration::ZERO, GOSSIP] {
             self.runtime.sleep(pause).await;
             if readiness.wait(ATTEMPT).await.is_err() || self.raise().await.is_err() {

@@ -225,8 +225,11 @@ pub(super) fn fits(parts: &str, mut key: &[u8]) -> bool {
     let number =
         |part: &str, front, back| part.strip_prefix(front)?.strip_suffix(back)?.parse().ok();
     for part in parts.split_inclusive(',') {
-        let bits: Option<usize> = number(part, "u", ",").or(number(part, "i", ","));
-        let is_read = match bits.map(|it| it / 8).or(number(part, "[u8; ", "],")) {
+        let bits: Option<usize> = number(part, "u", ",").or_else(|| number(part, "i", ","));
+        let is_read = match bits
+            .map(|it| it / 8)
+            .or_else(|| number(part, "[u8; ", "],"))
+        {
             Some(bytes) => key.split_off(..bytes).is_some(),
             None if part == BYTES => Vec::read(&mut key).is_some(),
             None => return true,

@@ -185,7 +185,8 @@ impl MemoryCluster {
     ///
     /// No method of the state can be interrupted. The future is ready when those under way have
     /// returned and the state is dropped, so await it before you open the tables or the database
-    /// again. To crash a node that waits in its start, also drop the future of that start.
+    /// again. It does not wait for an export, which only reads.
+    /// To crash a node that waits in its start, also drop the future of that start.
     pub fn crash(&self, node: u64) -> impl Future<Output = ()> + Send + use<> {
         let token = self.host(&self.address(node), |host| {
             let handles = host.servers.drain(..).chain(host.connections.drain(..));
@@ -198,13 +199,12 @@ impl MemoryCluster {
                     copy.put(&name, &left.contents(&name));
                 }
             }
-            std::mem::take(&mut host.token)
+            Arc::downgrade(&host.token)
         });
-        let token = Arc::downgrade(&token);
         async move {
             while let Ok(runtime) = Runtime::current() {
                 runtime.sleep(Duration::from_millis(1)).await;
-                if token.strong_count() == 0 {
+                if token.strong_count() <= 1 {
                     break;
                 }
             }

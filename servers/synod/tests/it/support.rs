@@ -141,8 +141,11 @@ impl Site {
         let node = Server::builder("orders", id)
             .peers(&self.peers)
             .clients(self.server(id))
-            .data(self.data(id))
-            .paxos(|paxos| paxos.election_round(ELECTION_ROUND));
+            .data(self.data(id));
+        let node = match loopback::is_virtual() {
+            true => node,
+            false => node.paxos(|paxos| paxos.election_round(ELECTION_ROUND)),
+        };
         equip(node, self.data(id), [self.address(id), self.server(id)])
     }
 

@@ -265,7 +265,7 @@ async fn each_command_is_applied_once_while_every_node_restarts() {
     }
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test]
 async fn a_server_whose_storage_panics_stops_and_frees_its_ports() {
     let site = Site::new(1);
     let panics = |_: &_| std::panic::resume_unwind(Box::new("a bug"));

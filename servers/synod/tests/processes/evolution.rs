@@ -276,7 +276,7 @@ async fn a_rollout_without_a_version_admits_only_commands_that_all_read_alike() 
         (encode(&BTreeMap::from([("Count", 300)])).unwrap(), "300"),
         (without_fields("Rate").unwrap(), "reads \"rate\" as"),
         (bytes(new::Command::Bare { tip: None }), "tip"),
-        // This one just needs several frames. An inquiry has only 2 s, also on a busy machine.
+        // This one just needs several frames.
         (payments(13_500, Some(50))[1].clone(), "tip"),
     ];
     refused.extend(payments(12, Some(50)).map(|it| (it, "tip")));

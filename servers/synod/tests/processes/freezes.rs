@@ -97,44 +97,38 @@ async fn the_followers_serve_the_clients_while_the_leader_freezes_its_state() {
     on_each_log(async |protocol| {
         let site = Site::new(3);
         let (servers, probes) = found(&site, |it| it.protocol(protocol)).await;
-        // Shorter than an attempt, after which a client would leave the leader by itself. A busy
-        // machine may miss it, so the scene repeats.
+        // Shorter than an attempt, after which a client would leave the leader by itself.
         let hurried = Duration::from_millis(900);
-        let mut counters = 1..;
+        let client = site.client::<Slow>().await;
+        client.submit(0).await.unwrap();
+        let client = client.with_timeout(hurried);
+        let leader = site.admin().leader().await.unwrap().node.0 as usize - 1;
+        let (server, probe) = (&servers[leader], &probes[leader]);
 
-        eventually(async || {
-            let client = site.client::<Slow>().await;
-            client.submit(0).await.unwrap();
-            let client = client.with_timeout(hurried);
-            let leader = site.admin().leader().await.unwrap().node.0 as usize - 1;
-            let (server, probe) = (&servers[leader], &probes[leader]);
-
-            // The freeze waits behind a command, so that the leader accepts the first writes.
-            probe.is_stalled.store(true, SeqCst);
-            probe.is_held.store(true, SeqCst);
-            let follower = servers[(leader + 1) % 3].client().with_timeout(PATIENCE);
-            follower.submit(0).await.ok();
+        // The freeze waits behind a command, so that the leader accepts the first writes.
+        probe.is_stalled.store(true, SeqCst);
+        probe.is_held.store(true, SeqCst);
+        let follower = servers[(leader + 1) % 3].client().with_timeout(PATIENCE);
+        follower.submit(0).await.ok();
+        sleep(FREEZE).await;
+        let write = async |counter| {
+            for expected in 1..=3 {
+                assert_eq!(client.submit(counter).await.ok()?, expected);
+            }
+            client.query(&()).await.ok()
+        };
+        let writes = async {
             sleep(FREEZE).await;
-            let write = async |counter| {
-                for expected in 1..=3 {
-                    assert_eq!(client.submit(counter).await.ok()?, expected);
-                }
-                client.query(&()).await.ok()
-            };
-            let writes = async {
-                sleep(FREEZE).await;
-                let outcomes = join_all(counters.by_ref().take(8).map(write)).await;
-                probe.is_held.store(false, SeqCst);
-                outcomes
-            };
-            let release = async {
-                sleep(3 * FREEZE).await;
-                probe.is_stalled.store(false, SeqCst);
-            };
-            let (_, outcomes, ()) = tokio::join!(server.node().snapshot(), writes, release);
-            outcomes.iter().all(Option::is_some)
-        })
-        .await;
+            let outcomes = join_all((1..=8).map(write)).await;
+            probe.is_held.store(false, SeqCst);
+            outcomes
+        };
+        let release = async {
+            sleep(3 * FREEZE).await;
+            probe.is_stalled.store(false, SeqCst);
+        };
+        let (_, outcomes, ()) = tokio::join!(server.node().snapshot(), writes, release);
+        assert!(outcomes.iter().all(Option::is_some), "{protocol}");
     })
     .await;
 }

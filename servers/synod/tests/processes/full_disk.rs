@@ -245,13 +245,7 @@ async fn a_full_cluster_is_shrunk_by_a_leader_without_a_margin() {
         }
         cluster.site.admin().transfer(2).await.unwrap();
         for key in 0..cluster.keys / 2 {
-            let mut deleted = cluster.put(key, 0).await;
-            // An election may have brought back a leader with a margin.
-            if deleted.is_err() && cluster.servers[0].node().leader() != Some(synod::NodeId(2)) {
-                cluster.site.admin().transfer(2).await.unwrap();
-                deleted = cluster.put(key, 0).await;
-            }
-            assert_eq!(deleted, Ok(()), "{protocol}: {key}");
+            assert_eq!(cluster.put(key, 0).await, Ok(()), "{protocol}: {key}");
         }
         for id in restarted {
             cluster.restart(id, |it| it).await;

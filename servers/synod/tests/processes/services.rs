@@ -406,7 +406,7 @@ async fn the_first_node_after_a_power_cut_waits_for_its_ids() {
     taken.unwrap().0.next().unwrap();
 }
 
-#[tokio::test(start_paused = true)]
+#[tokio::test]
 async fn the_drop_of_locks_does_not_block_the_only_thread_of_their_server() {
     let server = serve(with_all(MemoryCluster::named(1).node(1))).await;
     let client = patient(&server);

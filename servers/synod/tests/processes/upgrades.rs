@@ -4,13 +4,13 @@ use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 use synod::core::Change;
 use synod::test::MemoryCluster;
-use synod::{Context, NodeId, Protocol, Replicated, RequestError, Server, ServerBuilder};
+use synod::{Context, NodeId, Protocol, Replicated, RequestError, Server};
 use synod_quorum::{Quorum, RaftQuorums};
 use synod_testkit::wait::eventually;
 
 use crate::pods::Log;
 use crate::support::{
-    PATIENCE, Site, assert_says, on_all, patient, replicated, soon, stop_all, wait_for,
+    PATIENCE, Site, assert_says, on_all, patient, replicated, stop_all, wait_for,
 };
 
 mod first {
@@ -309,24 +309,8 @@ async fn the_earlier_release_continues_after_an_upgrade_that_panics() {
         "{told}"
     );
 
-    // During a slow panic, the leader writes the upgrade again. The operator skips each such entry.
-    let mut skipped = vec![failed_upgrade(&told)];
-    let old = loop {
-        let node = skipped
-            .iter()
-            .copied()
-            .fold(cluster.node(1), ServerBuilder::skip_entry);
-        let old = node.start(first::Till::default()).await.unwrap();
-        if old.ready(PATIENCE).await.is_ok() {
-            break old;
-        }
-        let further = failed_upgrade(&soon(old.stopped()).await.unwrap_err().to_string());
-        assert!(
-            skipped.iter().all(|earlier| *earlier < further),
-            "{further}"
-        );
-        skipped.push(further);
-    };
+    let node = cluster.node(1).skip_entry(failed_upgrade(&told));
+    let old = node.start(first::Till::default()).await.unwrap();
     assert_eq!(old.client().submit(PAY_100).await, Ok(4));
 }
 

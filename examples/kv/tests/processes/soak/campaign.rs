@@ -143,7 +143,7 @@ fn many(first: u64, seeds: u64, seconds: u64) -> Result<(), String> {
     ));
     (failures == 0)
         .then_some(())
-        .ok_or(format!("{failures} seeds have failed"))
+        .ok_or_else(|| format!("{failures} seeds have failed"))
 }
 
 fn start(seed: u64, seconds: u64, bug: Option<Bug>) -> Result<Summary, String> {

@@ -31,6 +31,7 @@ impl OnTables for Counters {
 /// Runs until the standard input ends.
 ///
 /// The arguments are `--tables-node NAME PEERS CLIENTS DIRECTORY`.
+#[allow(clippy::print_stderr, reason = "the test reads the log there")]
 #[tokio::main(flavor = "current_thread")]
 pub(crate) async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let [name, peers, clients, directory] =

@@ -438,9 +438,7 @@ async fn a_direct_read_after_ready_is_linearizable() {
         let (cluster, disks) = (MemoryCluster::new(3), [(); 3].map(|()| Disk::default()));
         let started = cluster.start(|id, node| {
             let node = node.protocol(protocol);
-            // No stall must make the slow node the leader.
-            let late = || Duration::from_secs(2)..=Duration::from_secs(3);
-            let node = node.raft(move |it| it.forward_proposals(false).election_timeout(late()));
+            let node = node.raft(|it| it.forward_proposals(false));
             node.start_durable(disks[id as usize - 1].open())
         });
         let servers = soon(started).await.unwrap();

@@ -45,12 +45,8 @@ async fn set_time_ahead(server: &Server<Counters>) {
 async fn take_briefly(locks: &Locks, name: &str, ttl: Duration) -> Token {
     let held = soon(locks.acquire(name, ttl).into_future()).await.unwrap();
     let token = held.fence().token();
-    match held.release().await {
-        Ok(()) => token,
-        // A short lease may have ended by itself.
-        Err(synod::lock::Error::Lost { .. }) if ttl <= SECOND => token,
-        Err(why) => panic!("{name}: {why}"),
-    }
+    held.release().await.unwrap();
+    token
 }
 
 /// Returns the locks of the service, and those on the store.
