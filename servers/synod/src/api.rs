@@ -86,27 +86,17 @@ pub(crate) struct Step {
     pub(crate) draws: u64,
     /// Whether the default of `Replicated::apply` has made this context.
     pub(crate) is_implicit: bool,
-    #[cfg_attr(not(feature = "tables"), expect(dead_code))]
-    pub(crate) type_check: TypeCheck,
-    /// The entry that has listed the builds.
+    /// The entry that has listed the builds of the members. Before the first one, no table stores its
+    /// types, because a member may run release 0.1.5.
     #[cfg_attr(not(feature = "tables"), expect(dead_code))]
     pub(crate) builds_since: LogIndex,
+    /// Whether that list lacks this build: it is being rolled out, or repeats the commands of others.
+    #[cfg_attr(not(feature = "tables"), expect(dead_code))]
+    pub(crate) is_unlisted: bool,
     /// The warning of a mistake in the schema of tables, at its first occurrence.
     pub(crate) mistake: Option<String>,
     /// Whether that mistake has failed the command, so that only this build can repeat the entry.
     pub(crate) needs_this_build: bool,
-}
-
-/// What the log says of the builds whose tables check their types.
-#[derive(Clone, Copy, PartialEq, Eq, Default, Debug)]
-pub(crate) enum TypeCheck {
-    /// No table stores its types, because a member may run release 0.1.5.
-    #[default]
-    Off,
-    /// The members ran other builds than this one: it is being rolled out, or repeats their commands.
-    Unlisted,
-    /// The members ran this build.
-    Listed,
 }
 
 #[derive(Clone, Debug)]

@@ -414,8 +414,8 @@ impl Engine {
             index,
             unix_ms: self.sessions.clock(),
             version: self.shared.version(),
-            type_check: self.shared.listing.type_check(),
             builds_since: self.shared.listing.since(),
+            is_unlisted: self.shared.listing.lacks_own(),
             ..Step::default()
         }
     }

@@ -17,7 +17,7 @@ mod wire_flags;
 
 pub(crate) use announcement::{Announcement, Contact, View};
 pub(crate) use contacts::Contacts;
-pub(crate) use contacts::{has_known_member_without, without_service};
+pub(crate) use contacts::{has_known_member_without, has_one_version, without_service};
 pub(crate) use founding::Arrival;
 pub(crate) use identity::{Peers, Setup, StorageKind, Volume};
 #[cfg(test)]

@@ -20,7 +20,9 @@ use crate::builtin::Addressed;
 use crate::encoding::{decode, failure, may_have_nested_option, reading, variant, variants};
 use crate::engine::{Control, Shared};
 use crate::failure::{UPGRADE_MEMBER, UPGRADE_MEMBERS, as_text};
-use crate::membership::{Lifecycle, Release, TYPES_OF_TABLES, View, without_service};
+use crate::membership::{
+    Lifecycle, Release, TYPES_OF_TABLES, View, has_one_version, without_service,
+};
 use crate::runtime::{Runtime, lock};
 use crate::wire::{ATTEMPT, SLOW_SYNCS};
 
@@ -186,14 +188,17 @@ impl Gate {
     }
 
     /// Returns the builds of the members, once all check the types of their tables. A member with
-    /// release 0.1.5 would apply a command that the others fail.
+    /// release 0.1.5 would apply a command that the others fail. So might one with another version,
+    /// which a second rollout has reached before the first has ended.
     fn builds(&self) -> Option<Vec<String>> {
         let contacts = &lock(&self.lifecycle).contacts;
         let others = contacts.other_builds().map(|(_, build)| build);
         let all: Option<_> = others
             .chain([self.rules.release.build().cloned()])
             .collect();
-        all.filter(|_| without_service(contacts, TYPES_OF_TABLES).is_none())
+        all.filter(|_| {
+            without_service(contacts, TYPES_OF_TABLES).is_none() && has_one_version(contacts)
+        })
     }
 
     /// Proposes a control without a time, because the first entry with one must set the version.

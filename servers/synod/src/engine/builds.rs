@@ -10,7 +10,6 @@ use synod_core::{Encode as _, LogIndex};
 
 use super::options::Options;
 use super::records::Records;
-use crate::api::TypeCheck;
 
 const KEY: &[u8] = b"y";
 
@@ -40,14 +39,6 @@ impl Listing {
 
     pub(super) fn since(&self) -> LogIndex {
         LogIndex(self.since.load(Relaxed))
-    }
-
-    pub(super) fn type_check(&self) -> TypeCheck {
-        match self.since() > LogIndex::START {
-            false => TypeCheck::Off,
-            true if self.lacks_own() => TypeCheck::Unlisted,
-            true => TypeCheck::Listed,
-        }
     }
 
     /// Lists the builds of the members, unless one of them still runs a listed build. Several remain

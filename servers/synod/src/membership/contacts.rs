@@ -15,7 +15,7 @@ use super::Bug;
 use super::{Announcement, Contact, Release, View};
 use crate::addresses::Names;
 use crate::status::{RosterEntry, names};
-pub(crate) use agreement::{has_known_member_without, without_service};
+pub(crate) use agreement::{has_known_member_without, has_one_version, without_service};
 
 /// How long a node counts as running after its last announcement. It sends one every second while
 /// it has no link.

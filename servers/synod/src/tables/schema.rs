@@ -7,6 +7,7 @@
 //! | the first | the [parts of its key](super::Key::write_type) |
 //! | `+` and Rust types | a declaration that has inserted a row |
 //! | `-`, a number and Rust types | a declaration that has failed a command under that list of builds |
+//! | `?` and a number | the last list of builds under which another build has inserted a row |
 //!
 //! The hash of that row is 0, because the names of Rust types depend on the build. So the row
 //! travels in snapshots without changing a digest, also through release 0.1.5.
@@ -21,11 +22,12 @@ use super::frozen::{HASH_BYTES, TYPES};
 use super::key::{self, UNKNOWN, after_all};
 use super::view::Declaration;
 use super::{Error, Transaction, View};
-use crate::api::{Step, TypeCheck};
+use crate::api::Step;
 use crate::replicated::UPGRADE;
 
 const WRITER: char = '+';
 const MISTAKEN: char = '-';
+const UNLISTED: char = '?';
 
 const ADVICE: &str = "give each table a name of its own, and for other types copy its rows to a new table in a new `VERSION`";
 
@@ -35,7 +37,7 @@ const ADVICE: &str = "give each table a name of its own, and for other types cop
 pub(super) struct Writers {
     version: u32,
     /// The place is `None` once the node has warned of a second one.
-    first: BTreeMap<&'static str, (&'static str, Option<&'static Location<'static>>)>,
+    first: BTreeMap<&'static str, Option<&'static Location<'static>>>,
 }
 
 impl Writers {
@@ -45,9 +47,8 @@ impl Writers {
     /// | case | the other nodes | so |
     /// |---|---|---|
     /// | the declaration has failed a command under this list of builds | have it, too | the command fails |
-    /// | the log lists this build | have its types, unless a release changes the effect | the command fails |
-    /// | this process has inserted through another declaration | have both, too | the command fails |
-    /// | otherwise | may have applied the command with the earlier types | the node stops |
+    /// | the list has this build, and each that has since inserted into the table | have its types and rows, unless a release changes the effect | the command fails |
+    /// | otherwise | may have applied the command with other types or rows | the node stops |
     pub(super) fn judge(
         &mut self,
         tx: &mut Transaction,
@@ -56,25 +57,29 @@ impl Writers {
         if std::mem::replace(&mut self.version, step.version) != step.version {
             self.first.clear();
         }
-        for table in tx.writers.drain(..) {
+        let since = step.builds_since;
+        let list = || since.0.to_string();
+        for table in std::mem::take(&mut tx.writers) {
             self.add(&table, step);
+            // An earlier build can get this row by a snapshot or a rollback.
+            if step.is_unlisted && !has_line(stored(tx, &table).1, UNLISTED, &list()) {
+                add_line(tx, &table, UNLISTED, &list());
+            }
         }
         let Some((table, why)) = tx.view.mistake.take() else {
             return Ok(None);
         };
         tx.roll_back();
-        let (key, lines) = stored(tx, &table);
-        let mistake = &format!("{} {}", step.builds_since.0, table.rust);
-        if !declarations(lines, MISTAKEN).any(|it| it == mistake) {
-            let has_both = (self.first.get(table.name)).is_some_and(|(it, _)| *it != table.rust);
-            if step.type_check != TypeCheck::Listed && !has_both {
+        let (_, lines) = stored(tx, &table);
+        let mistake = &format!("{} {}", list(), table.rust);
+        if !has_line(lines, MISTAKEN, mistake) {
+            if step.is_unlisted || !tx.stores_types || has_line(lines, UNLISTED, &list()) {
                 return Err(format!(
                     "{why}; another build may have applied this command, so this node stops; leave the \
                      others running, and follow \"Mistakes in a schema\" in the manual"
                 ));
             }
-            let row = with_line(key, lines, MISTAKEN, mistake);
-            tx.write(&row_key(&table), Some(row));
+            add_line(tx, &table, MISTAKEN, mistake);
             tx.keep();
             step.needs_this_build = true;
             step.mistake = Some(format!(
@@ -88,7 +93,7 @@ impl Writers {
     /// Warns of a second declaration. With equal keys, no row shows that it means another table.
     fn add(&mut self, table: &Declaration, step: &mut Step) {
         let Declaration { name, place, .. } = *table;
-        let (_, first) = self.first.entry(name).or_insert((table.rust, Some(place)));
+        let first = self.first.entry(name).or_insert(Some(place));
         if let Some(first) = first.take_if(|it| *it != place) {
             step.mistake = Some(format!(
                 "inserts into the table {name:?} through two declarations, at {first} and {place}; \
@@ -115,7 +120,7 @@ pub(super) fn before_insert(tx: &mut Transaction, table: Declaration) -> Result<
         return check(tx, &table);
     }
     let (before, lines) = stored(tx, &table);
-    let is_noted = declarations(lines, WRITER).any(|it| it == table.rust);
+    let is_noted = has_line(lines, WRITER, table.rust);
     let is_open = || table.key.contains(UNKNOWN) && key::are_alike(before, &table.key);
     let key = match before == table.key || is_noted && is_open() {
         true => before,
@@ -200,13 +205,24 @@ fn declarations(lines: &str, role: char) -> impl Iterator<Item = &str> {
     lines.lines().filter_map(move |it| it.strip_prefix(role))
 }
 
-/// Returns the row of a table's types, in which a declaration has this role.
-fn with_line(key: &str, lines: &str, role: char, rust: &str) -> Slice {
-    let mut text = format!("{key}\n{lines}");
-    if !declarations(lines, role).any(|it| it == rust) {
-        text += &format!("{role}{rust}\n");
-    }
-    [&[0; HASH_BYTES], text.as_bytes()].concat().into()
+fn has_line(lines: &str, role: char, text: &str) -> bool {
+    declarations(lines, role).any(|it| it == text)
+}
+
+fn add_line(tx: &mut Transaction, table: &Declaration, role: char, text: &str) {
+    let (key, lines) = stored(tx, table);
+    let row = with_line(key, lines, role, text);
+    tx.write(&row_key(table), Some(row));
+}
+
+/// Returns the row of a table's types, with a further line. Each rollout replaces the line of the
+/// one before.
+fn with_line(key: &str, lines: &str, role: char, text: &str) -> Slice {
+    let line = format!("{role}{text}\n");
+    let is_kept = |it: &&str| *it != line && !(role == UNLISTED && it.starts_with(role));
+    let kept = String::from_iter(lines.split_inclusive('\n').filter(is_kept));
+    let row = format!("{key}\n{kept}{line}");
+    [&[0; HASH_BYTES], row.as_bytes()].concat().into()
 }
 
 #[cfg(test)]
@@ -222,13 +238,16 @@ mod tests {
             place: Location::caller(),
         };
         assert_eq!(row_key(&table), b"at");
-        let bytes = b"\0\0\0\0\0\0\0\0u64,\n+(u64, A)\n-7 (i64, A)\n";
+        let bytes = b"\0\0\0\0\0\0\0\0u64,\n+(u64, A)\n-7 (i64, A)\n?9\n";
+        for lines in [
+            "+(u64, A)\n?7\n-7 (i64, A)\n",
+            "+(u64, A)\n-7 (i64, A)\n?9\n",
+        ] {
+            assert_eq!(with_line("u64,", lines, UNLISTED, "9"), bytes);
+        }
+        let bytes = b"\0\0\0\0\0\0\0\0i64,\n?9\n+(u64, A)\n";
         assert_eq!(
-            with_line("u64,", "+(u64, A)\n", MISTAKEN, "7 (i64, A)"),
-            bytes
-        );
-        assert_eq!(
-            with_line("u64,", "+(u64, A)\n-7 (i64, A)\n", WRITER, "(u64, A)"),
+            with_line("i64,", "+(u64, A)\n?9\n", WRITER, "(u64, A)"),
             bytes
         );
     }

@@ -9,6 +9,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
+use synod_core::LogIndex;
 
 use super::fault::Fault;
 use super::merge::Row;
@@ -16,7 +17,7 @@ use super::schema::Writers;
 use super::store::{Store, UNIT_BYTES};
 use super::table::MAX_KEY_BYTES;
 use super::{Error, OnTables, Transaction, View, snapshot};
-use crate::api::{Api, Context, TypeCheck};
+use crate::api::{Api, Context};
 use crate::durable::{self, Durable, Export, Result, Syncer};
 use crate::error::StartError;
 use crate::runtime::fresh_seed;
@@ -149,7 +150,7 @@ impl<S: OnTables> Durable for Tables<S> {
     fn apply(&mut self, command: S::Command, cx: &mut Context<Self>) -> Result<Self::Response> {
         let tx = self.transaction.as_mut().ok_or(NOT_BEGUN)?;
         let timers = cx.step.timers.len();
-        tx.stores_types = cx.step.type_check != TypeCheck::Off;
+        tx.stores_types = cx.step.builds_since > LogIndex::START;
         let response = S::apply(tx, command, cx);
         tx.check()?;
         let mistake = self.writers.judge(tx, &mut cx.step)?;
@@ -166,7 +167,7 @@ impl<S: OnTables> Durable for Tables<S> {
 
     fn upgrade(&mut self, cx: &mut Context<Self>) -> Result<()> {
         let tx = self.transaction.as_mut().ok_or(NOT_BEGUN)?;
-        tx.stores_types = cx.step.type_check != TypeCheck::Off;
+        tx.stores_types = cx.step.builds_since > LogIndex::START;
         S::upgrade(tx, cx)?;
         tx.check_all()?;
         // An upgrade may write through the declarations of two versions.

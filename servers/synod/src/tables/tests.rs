@@ -15,7 +15,6 @@ use tempfile::TempDir;
 
 use super::store::UNIT_BYTES;
 use super::*;
-use crate::api::TypeCheck;
 use crate::durable::Durable as _;
 
 const UNIT: u64 = UNIT_BYTES / 512;
@@ -90,7 +89,7 @@ const ALL: Step = Step::Read(0..u64::MAX, usize::MAX, 0);
 struct Node {
     tables: Tables<Load>,
     directory: TempDir,
-    type_check: TypeCheck,
+    builds_since: LogIndex,
 }
 
 impl Node {
@@ -103,7 +102,7 @@ impl Node {
         Self {
             tables,
             directory,
-            type_check: TypeCheck::Off,
+            builds_since: LogIndex::START,
         }
     }
 
@@ -115,7 +114,7 @@ impl Node {
 
     fn apply(&mut self, steps: Vec<Step>) -> Result<Found, String> {
         let cx = &mut Context::new(LogIndex(1), UNIX_EPOCH);
-        cx.step.type_check = self.type_check;
+        cx.step.builds_since = self.builds_since;
         self.tables.apply(steps, cx).unwrap()
     }
 
@@ -371,7 +370,7 @@ fn rows_without_a_stored_type_are_not_locked_away_by_another_declaration() {
         let mut node = Node::new(UNIT_BYTES);
         let has_both = earlier.len() == 2;
         node.commit(earlier);
-        node.type_check = TypeCheck::Listed;
+        node.builds_since = LogIndex(1);
         node.tables.begin().unwrap();
         for _ in 0..2 {
             assert_eq!(node.apply(vec![Step::Named]).is_ok(), has_both);

@@ -100,6 +100,12 @@ pub(crate) fn without_service(of: &Contacts, service: impl Display) -> Option<Ve
     (!is_unanimous).then(|| members.into_iter().map(|node| of.label(node)).collect())
 }
 
+/// Returns whether all members have last announced the version of this node.
+pub(crate) fn has_one_version(of: &Contacts) -> bool {
+    let own = Some(of.announcement.own.release.version);
+    (of.members().into_iter()).all(|node| of.release(node).map(|it| it.version) == own)
+}
+
 /// Returns whether a member may lack a service. One that has not run so far does not count.
 pub(crate) fn has_known_member_without(of: &Contacts, service: impl Display) -> bool {
     let is_known = |node| of.is_running(node) || of.release(node).is_some();

@@ -17,7 +17,9 @@ use tempfile::TempDir;
 
 use super::files::contents;
 use crate::pods::Log;
-use crate::support::{PATIENCE, all_founded, assert_says, patient, soon, stop_all, wait_for};
+use crate::support::{
+    PATIENCE, all_founded, all_ready, assert_says, patient, soon, stop_all, wait_for,
+};
 
 const EARLIER_BUILD: &str = "another build may have applied this command";
 
@@ -366,7 +368,7 @@ async fn catch_up(has_failed: bool) {
     assert_eq!(submit(&servers[2], Command::Credit(7)).await, Ok(3));
 }
 
-/// The later build has not inserted a row, so it cannot know that the earlier one fails the command, too.
+/// The later build cannot know that the earlier one fails the command, too.
 #[tokio::test(start_paused = true)]
 async fn a_first_mistake_in_a_rollout_spares_the_earlier_build_and_can_be_skipped() {
     let nodes = Nodes::new(3);
@@ -374,7 +376,8 @@ async fn a_first_mistake_in_a_rollout_spares_the_earlier_build_and_can_be_skippe
     assert_eq!(submit(&servers[2], Command::Credit(7)).await, Ok(1));
     servers[2].shutdown().await.unwrap();
     let later = nodes.start::<Bank<u64, u64, 2>>(3).await;
-    later.ready(PATIENCE).await.unwrap();
+    // An insert through the other declaration proves nothing about the earlier build.
+    assert_eq!(submit(&later, Command::Credit(8)).await, Ok(1));
     assert_says(
         submit(&servers[0], Command::Nickname).await,
         "name of its own",
@@ -392,14 +395,34 @@ async fn a_first_mistake_in_a_rollout_spares_the_earlier_build_and_can_be_skippe
 }
 
 #[tokio::test(start_paused = true)]
-async fn two_tables_of_one_name_stop_no_node_during_an_upgrade() {
+async fn a_row_of_a_later_build_stops_the_node_that_has_gone_back() {
+    let nodes = Nodes::new(3);
+    let servers = nodes.found::<Bank<u64, Plain, 1>>().await;
+    servers[2].ready(PATIENCE).await.unwrap();
+    servers[2].shutdown().await.unwrap();
+    let later = nodes.start::<Bank<u64, Defaulted, 2>>(3).await;
+    assert_eq!(submit(&later, Command::Credit(7)).await, Ok(1));
+    later.shutdown().await.unwrap();
+
+    let earlier = nodes.start::<Bank<u64, Plain, 1>>(3).await;
+    assert_eq!(submit(&servers[0], Command::Credit(7)).await, Ok(2));
+    assert_says(soon(earlier.stopped()).await, EARLIER_BUILD);
+}
+
+#[tokio::test(start_paused = true)]
+async fn another_type_of_key_stops_the_node_of_a_rollout_that_overtakes_another() {
     let nodes = Nodes::new(3);
     let servers = nodes.found::<First>().await;
-    servers[2].shutdown().await.unwrap();
-    let later = nodes.start::<Bank<u64, u64, 2>>(3).await;
-    assert_eq!(submit(&later, Command::Credit(7)).await, Ok(1));
-    assert_says(submit(&later, Command::Nickname).await, "name of its own");
-    assert_eq!(submit(&servers[0], Command::Credit(7)).await, Ok(2));
+    assert_eq!(submit(&servers[0], Command::Credit(7)).await, Ok(1));
+    all_ready(&servers).await;
+    stop_all(&servers).await;
+
+    let second = |id| nodes.start::<Bank<u64, u64, 2>>(id);
+    let third = nodes.start::<Bank<i64, u64, 3>>(3);
+    let (one, _two, third) = tokio::join!(second(1), second(2), third);
+    nodes.log.says(&["uses version 2"]).await;
+    assert_eq!(submit(&one, Command::Credit(7)).await, Ok(2));
+    assert_says(soon(third.stopped()).await, EARLIER_BUILD);
 }
 
 /// A value that only its own declaration has written may be from a later release.
