@@ -21,8 +21,8 @@ use std::io;
 use std::thread::{self, JoinHandle, Thread};
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
-use turns::Participant;
 pub use turns::begin;
+use turns::{Participant, Run};
 
 /// The wall clock at the start of each run, in January 2027.
 const FIRST_TIME: Duration = Duration::from_secs(1_800_000_000);
@@ -32,14 +32,15 @@ struct Signal {
     /// A blocking call inside of the poll may use up the wake-up of the thread, but not this flag.
     is_set: AtomicBool,
     thread: Thread,
-    worker: Option<Arc<turns::Worker>>,
+    /// The run in which the thread takes turns.
+    run: Option<Arc<Run>>,
 }
 
 impl Wake for Signal {
     fn wake(self: Arc<Self>) {
         self.is_set.store(true, SeqCst);
-        match &self.worker {
-            Some(worker) => worker.wake(),
+        match &self.run {
+            Some(run) => run.wake(&self.thread),
             None => self.thread.unpark(),
         }
     }
@@ -95,13 +96,13 @@ pub fn spawn<T: Send + 'static>(
     name: &str,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> io::Result<JoinHandle<T>> {
-    let worker = Participant::current().map(|it| it.run.add_worker());
-    let own = worker.clone();
+    let run = Participant::current().map(|it| it.run);
+    let own = run.clone();
     let handle = thread::Builder::new().name(name.into()).spawn(move || {
-        let _last_turn = own.map(turns::Worker::enter);
+        let _last_turn = own.map(Run::enter);
         work()
     })?;
-    worker.inspect(|it| it.admit(handle.thread()));
+    run.inspect(|it| it.admit(handle.thread()));
     Ok(handle)
 }
 
@@ -140,7 +141,7 @@ fn wait_until<T>(end: Option<Instant>, mut future: Pin<&mut dyn Future<Output = 
         let signal = Arc::new(Signal {
             is_set: AtomicBool::new(false),
             thread: thread::current(),
-            worker: own.as_ref().and_then(|it| it.worker.clone()),
+            run: own.clone().filter(|it| it.is_worker).map(|it| it.run),
         });
         let waker = Waker::from(Arc::clone(&signal));
         if let Poll::Ready(value) = future.as_mut().poll(&mut Context::from_waker(&waker)) {

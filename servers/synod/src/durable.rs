@@ -113,9 +113,9 @@ pub trait Durable: Api + Send {
     /// that the database has from its log. It calls [`snapshot`](Self::snapshot) only if a peer, a
     /// backup, an upgrade or an operator needs one.
     ///
-    /// The syncer runs on another thread, while commands continue. When it returns, each commit that
-    /// had ended before the call must outlast a power cut. The size may be an estimate of what
-    /// `snapshot` would write. An error stops the node.
+    /// The syncer runs on another thread, while commands continue. Only after a repair do they wait
+    /// for it. When it returns, each commit that had ended before the call must outlast a power cut.
+    /// The size may be an estimate of what `snapshot` would write. An error stops the node.
     ///
     /// [manual]: crate::manual::using::durable#the-database-as-the-snapshot
     fn syncer(&self) -> Result<Option<Syncer>> {

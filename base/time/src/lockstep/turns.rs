@@ -10,7 +10,7 @@ use core::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use core::task::{Poll, Waker};
 use core::time::Duration;
 use std::hash::DefaultHasher;
-use std::sync::{Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, Thread, ThreadId};
 use std::time;
 
@@ -27,8 +27,8 @@ std::thread_local! {
 #[derive(Clone)]
 pub(super) struct Participant {
     pub(super) run: Arc<Run>,
-    /// `None` on the thread of the runtime.
-    pub(super) worker: Option<Arc<Worker>>,
+    /// `false` on the thread of the runtime.
+    pub(super) is_worker: bool,
 }
 
 /// The threads of one paused runtime.
@@ -65,12 +65,6 @@ struct Slot {
     joiner: Option<Waker>,
 }
 
-/// A thread of a run.
-pub(super) struct Worker {
-    run: Arc<Run>,
-    id: OnceLock<ThreadId>,
-}
-
 /// A guard that ends a run, or the last turn of a worker.
 pub(super) struct Exit(Participant);
 
@@ -92,7 +86,7 @@ pub fn begin(clock: impl Clock + 'static, patience: Duration) -> impl Future<Out
         state: Mutex::default(),
         turn_has_ended: Condvar::new(),
     });
-    let exit = Participant { run, worker: None }.enter();
+    let exit = Participant::enter(run, false);
     async move {
         let Exit(Participant { run, .. }) = &exit;
         let mut timer = None;
@@ -129,22 +123,23 @@ impl Participant {
     fn find() -> Option<Self> {
         let own = CURRENT.try_with(|it| it.borrow().clone()).ok()?;
         // The runtime catches the panic of a task, and the test could pass on a clock that jumps.
-        let must_fail = |it: &Self| it.worker.is_none() && it.run.has_blocked.load(Relaxed);
+        let must_fail = |it: &Self| !it.is_worker && it.run.has_blocked.load(Relaxed);
         if own.as_ref().is_some_and(must_fail) && !thread::panicking() {
             std::panic::resume_unwind(Box::new("a thread has held the paused clock"));
         }
         own.filter(|it| !it.run.is_over.load(Relaxed))
     }
 
-    fn enter(self) -> Exit {
-        CURRENT.set(Some(self.clone()));
-        Exit(self)
+    fn enter(run: Arc<Run>, is_worker: bool) -> Exit {
+        let own = Self { run, is_worker };
+        CURRENT.set(Some(own.clone()));
+        Exit(own)
     }
 
     pub(super) fn elapsed(&self) -> Duration {
-        let now = match self.worker {
-            Some(_) => self.run.lock().now,
-            None => self.run.clock.now(),
+        let now = match self.is_worker {
+            true => self.run.lock().now,
+            false => self.run.clock.now(),
         };
         now.since(Instant::START)
     }
@@ -157,7 +152,7 @@ impl Participant {
         stalled: &mut Option<time::Instant>,
     ) -> Option<()> {
         let run = &self.run;
-        if self.worker.is_some() {
+        if self.is_worker {
             let id = thread::current().id();
             let mut state = run.lock();
             let alarm = rest.map(|rest| state.now + rest);
@@ -187,9 +182,32 @@ impl Participant {
 }
 
 impl Run {
-    pub(super) fn add_worker(self: Arc<Self>) -> Arc<Worker> {
-        let id = OnceLock::new();
-        Arc::new(Worker { run: self, id })
+    /// Asks for the first turn of a new thread.
+    pub(super) fn admit(&self, thread: &Thread) {
+        self.lock().threads.push(Slot {
+            thread: thread.clone(),
+            is_woken: false,
+            alarm: None,
+            joiner: None,
+        });
+        self.wake(thread);
+    }
+
+    /// Waits for that turn, on the new thread.
+    pub(super) fn enter(self: Arc<Self>) -> Exit {
+        self.await_turn();
+        Participant::enter(self, true)
+    }
+
+    /// Asks for another turn.
+    pub(super) fn wake(&self, thread: &Thread) {
+        let mut state = self.lock();
+        if let Some(slot) = state.slot(thread.id()) {
+            slot.is_woken = true;
+            let task = state.task.take();
+            drop(state);
+            task.into_iter().for_each(Waker::wake);
+        }
     }
 
     /// Returns the next random number, after mixing `seed` into the sequence.
@@ -288,43 +306,10 @@ impl State {
     }
 }
 
-impl Worker {
-    /// Asks for the first turn of a new thread.
-    pub(super) fn admit(&self, thread: &Thread) {
-        self.id.get_or_init(|| thread.id());
-        self.run.lock().threads.push(Slot {
-            thread: thread.clone(),
-            is_woken: false,
-            alarm: None,
-            joiner: None,
-        });
-        self.wake();
-    }
-
-    /// Waits for that turn, on the new thread.
-    pub(super) fn enter(self: Arc<Self>) -> Exit {
-        let run = Arc::clone(&self.run);
-        run.await_turn();
-        let worker = Some(self);
-        Participant { run, worker }.enter()
-    }
-
-    /// Asks for another turn.
-    pub(super) fn wake(&self) {
-        let mut state = self.run.lock();
-        if let Some(slot) = self.id.get().and_then(|id| state.slot(*id)) {
-            slot.is_woken = true;
-            let task = state.task.take();
-            drop(state);
-            task.into_iter().for_each(Waker::wake);
-        }
-    }
-}
-
 impl Drop for Exit {
     fn drop(&mut self) {
-        let Participant { run, worker } = &self.0;
-        if worker.is_none() {
+        let Participant { run, is_worker } = &self.0;
+        if !is_worker {
             return run.end();
         }
         let id = thread::current().id();

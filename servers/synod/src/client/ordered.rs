@@ -126,9 +126,6 @@ impl<S: Stream<Item = Outcome>> Driver<S> {
                 // The session is open.
                 Next::Continue if self.order.results.is_empty() => {
                     _ = timeout(runtime, end.since(runtime.now()), route.learn_key()).await;
-                    if runtime.now() >= end {
-                        break ClientError::TimedOut;
-                    }
                 }
                 Next::Continue => return Ok(()),
                 Next::Fail(error) => break error,
@@ -137,10 +134,10 @@ impl<S: Stream<Item = Outcome>> Driver<S> {
                         route.refresh();
                     }
                     runtime.sleep(time).await;
-                    if runtime.now() >= end {
-                        break ClientError::TimedOut;
-                    }
                 }
+            }
+            if runtime.now() >= end {
+                break ClientError::TimedOut;
             }
         };
         let error = match self.order.window.is_in_doubt() {

@@ -1,6 +1,7 @@
 //! The conformance suite for a network: single streams, the transport, and real servers.
 
 use std::error::Error;
+use std::hash::{BuildHasher as _, RandomState};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use std::{env, fs, io};
@@ -20,7 +21,7 @@ use synod_time::timeout;
 use crate::client::ClientBuilder;
 use crate::files::DataDirectory;
 use crate::replicated::Replicated;
-use crate::runtime::{Runtime, fresh_seed, lock};
+use crate::runtime::{Runtime, lock};
 use crate::server::{Server, on_directory};
 
 const BINDS: &str = "the suite gets a runtime and its networks";
@@ -159,7 +160,9 @@ async fn serves(hosts: &[Host]) -> Checked {
     let part = "x".repeat(900_000);
     client.submit(part.clone()).await?;
 
-    let file = env::temp_dir().join(format!("synod-suite-{:x}.backup", fresh_seed()));
+    // On virtual time, `fresh_seed` would give two processes one name.
+    let unique = RandomState::new().hash_one(());
+    let file = env::temp_dir().join(format!("synod-suite-{unique:x}.backup"));
     let admin = remote.build_admin()?.with_timeout(PATIENCE / 2);
     admin.backup(&file).await?;
     fs::remove_file(file)?;

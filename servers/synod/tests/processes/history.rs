@@ -9,7 +9,6 @@ use synod::core::Status;
 use synod::test::MemoryCluster;
 use synod::{Divergence, FailureKind, LogIndex, Replicated, Server};
 use synod_testkit::wait::eventually;
-use tokio::time::Instant;
 
 use crate::durable::{add, submit};
 use crate::fake::Disk;
@@ -140,7 +139,8 @@ async fn stop_during_digests(has_earlier_comparison: bool) {
     let old = old.await.unwrap();
     submit(&old[0], add("a")).await;
     let admin = cluster.client().build_admin().unwrap();
-    eventually(async || admin.verify().await.is_ok()).await;
+    all_ready(&old).await;
+    admin.verify().await.unwrap();
     let hold = |calls| disks.iter().for_each(|disk| disk.hold(calls));
     if has_earlier_comparison {
         hold("digest");
@@ -254,16 +254,13 @@ async fn a_replay_waits_for_the_comparison_that_keeps_its_peers_busy() {
     eventually(async || peers.iter().all(|disk| disk.count("digest") == 1)).await;
     let held = old[0].node().status().await.unwrap().last;
 
-    let began = Instant::now();
     let rebuilt = cluster.node(3).start_durable(Disk::default().open());
     let rebuilt = rebuilt.await.unwrap();
     // The node's own comparison has two entries, and finds both peers busy.
     wait_for(rebuilt.node(), |status| status.applied >= held.plus(2)).await;
-    let is_ready = rebuilt.ready(Duration::from_millis(500)).await.is_ok();
-    let took = began.elapsed();
-    peers.iter().for_each(|disk| disk.hold(""));
     // A replay waits for its peers for at most 2 s.
-    assert!(!is_ready || took >= Duration::from_secs(2), "{took:?}");
+    rebuilt.ready(Duration::from_millis(500)).await.unwrap_err();
+    peers.iter().for_each(|disk| disk.hold(""));
     assert_says(soon(rebuilt.stopped()).await, REFUSAL);
 }
 

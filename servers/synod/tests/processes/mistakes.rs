@@ -16,7 +16,7 @@ use synod::test::MemoryCluster;
 use synod::{FailureKind, Protocol, ReadLevel, RequestError, RestoreOptions};
 use synod_testkit::capture::Capture;
 use synod_testkit::wait::eventually;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use crate::loopback;
 use crate::messages::copy;
@@ -44,13 +44,13 @@ async fn pods_that_are_told_to_join_found_nothing_and_are_restored_and_replaced(
         assert!(started.is_err(), "{}", pods.log.text());
         assert!(pods.log.has(&["p2: is empty", "told to join"]));
 
+        // The dropped start releases its directory in the background.
+        sleep(Duration::from_secs(1)).await;
         for k in 0..3 {
-            // The dropped start releases its directory in the background.
-            let restore = || {
-                pods.builder(k)
-                    .restore(&file, RestoreOptions::new("second"))
-            };
-            eventually(async || restore().await.is_ok()).await;
+            let restore = pods
+                .builder(k)
+                .restore(&file, RestoreOptions::new("second"));
+            restore.await.unwrap();
         }
         (0..3).for_each(|k| pods.start(k));
         assert_eq!(patient(pods.ready(0).await).query("a").await, Ok(1));
@@ -195,8 +195,7 @@ async fn nodes_whose_directories_are_all_gone_acknowledge_nothing_and_give_a_bac
         assert_eq!(patient(&servers[0]).submit("a".into()).await, Ok(1));
         all_ready(&servers).await;
         for id in 1..=3 {
-            // The removal fails if the running node creates a file meanwhile.
-            eventually(async || fs::remove_dir_all(site.data(id)).is_ok()).await;
+            fs::remove_dir_all(site.data(id)).unwrap();
         }
         for server in &servers {
             eventually(async || server.node().metrics().disk_damaged == 1).await;
@@ -219,17 +218,13 @@ async fn nodes_whose_directories_are_all_gone_acknowledge_nothing_and_give_a_bac
 }
 
 /// Copies the data directory of a node aside, and deletes it, as `mv` does between file systems.
-async fn move_far(site: &Site, id: u64) -> PathBuf {
+fn move_far(site: &Site, id: u64) -> PathBuf {
     let aside = site.data(id).with_extension("aside");
     fs::create_dir(&aside).unwrap();
     for file in fs::read_dir(site.data(id)).unwrap().map(Result::unwrap) {
-        // The running node may rename a temporary file meanwhile.
-        if let Err(error) = fs::copy(file.path(), aside.join(file.file_name())) {
-            assert_eq!(error.kind(), std::io::ErrorKind::NotFound);
-        }
+        fs::copy(file.path(), aside.join(file.file_name())).unwrap();
     }
-    // The removal fails if the running node creates a file meanwhile.
-    eventually(async || fs::remove_dir_all(site.data(id)).is_ok()).await;
+    fs::remove_dir_all(site.data(id)).unwrap();
     aside
 }
 
@@ -244,7 +239,7 @@ async fn a_backup_has_the_writes_that_a_returned_copy_lacks_although_a_snapshot_
         all_ready(&servers).await;
         let mut copies = Vec::new();
         for id in 1..=nodes {
-            copies.push(move_far(&site, id).await);
+            copies.push(move_far(&site, id));
         }
         let hasty = servers[0].client().with_timeout(Duration::from_secs(1));
         acknowledged = hasty.submit("a".into()).await.unwrap_or(acknowledged);
@@ -295,7 +290,7 @@ async fn a_leader_whose_directory_returns_as_an_exact_copy_is_replaced() {
         admin.transfer(1).await.unwrap();
         assert_eq!(client.submit("a".into()).await, Ok(1));
 
-        copy(&move_far(&site, 1).await, &site.data(1));
+        copy(&move_far(&site, 1), &site.data(1));
         wait_for(servers[0].node(), |it| it.role != Role::Leader).await;
         assert_eq!(client.submit("a".into()).await, Ok(2));
 

@@ -1,9 +1,11 @@
 //! Databases that have rows and no records.
 
+use std::time::Duration;
+
 use futures::future::join_all;
 use synod::FailureKind::{self, ExistingData, LostData};
 use synod::test::MemoryCluster;
-use synod::{Admin, AdminError, Divergence, RestoreOptions, Server, ServerBuilder};
+use synod::{Admin, AdminError, Divergence, Protocol, RestoreOptions, Server, ServerBuilder};
 use synod_testkit::wait::eventually;
 
 use super::{add, rows, single, start, submit};
@@ -193,34 +195,34 @@ async fn an_empty_node_that_cannot_wait_for_a_donor_stops() {
 
 #[tokio::test(start_paused = true)]
 async fn the_only_filled_founder_gives_its_data_to_the_others() {
-    let import = async |protocol| loop {
-        let cluster = MemoryCluster::new(3);
-        let node = |id| cluster.node(id).protocol(protocol);
-        let disks = [declared("x", true), Disk::default(), Disk::default()];
-        let servers = join_all((1..).zip(&disks).map(|(id, it)| start(node(id), it))).await;
-        let client = servers[0].client().with_timeout(crate::support::PATIENCE);
-        let first = servers[0].node();
-        _ = (first.wait_for_status(|it| it.leader.is_some(), crate::support::PATIENCE)).await;
-        let stop = tokio::select! {
-            Ok(_) = client.query(&()) => None,
-            outcome = servers[0].stopped() => outcome.err(),
-        };
-        if let Some(error) = stop {
-            // An empty founder has proposed its origin first.
-            assert_eq!(FailureKind::from(&error), ExistingData);
-            assert_eq!(disks[0].lock().committed, filled("x").lock().committed);
-            continue;
-        }
-        submit(&servers[0], add("a")).await;
+    for protocol in PROTOCOLS {
+        let (disks, servers) = with_filled_founder(protocol, 2).await;
+        submit(&servers[2], add("a")).await;
         for disk in &disks {
             eventually(async || disk.lock().committed.rows == ["x", "v1", "a"]).await;
         }
-        assert_eq!(rows(&servers[2]).await, "x v1 a");
-        break;
-    };
-    for protocol in PROTOCOLS {
-        soon(import(protocol)).await;
+        assert_eq!(rows(&servers[0]).await, "x v1 a");
+
+        // An empty founder proposes its origin first.
+        let (disks, servers) = with_filled_founder(protocol, 0).await;
+        assert_eq!(end_of(&servers[0]).await, ExistingData);
+        assert_eq!(disks[0].lock().committed, filled("x").lock().committed);
     }
+}
+
+/// Founds a cluster that its last node leads, as it does on ZAB without a setting.
+async fn with_filled_founder(protocol: Protocol, at: usize) -> ([Disk; 3], Vec<Server<Fake>>) {
+    let cluster = MemoryCluster::new(3);
+    let node = |id| {
+        let delay = Duration::from_secs(if id == 3 { 1 } else { 5 });
+        (cluster.node(id).protocol(protocol))
+            .raft(move |it| it.election_timeout(delay..=2 * delay))
+            .paxos(move |it| it.priority((id == 3).into()))
+    };
+    let mut disks = <[Disk; 3]>::default();
+    disks[at] = declared("x", true);
+    let servers = join_all((1..).zip(&disks).map(|(id, it)| start(node(id), it))).await;
+    (disks, servers)
 }
 
 #[tokio::test(start_paused = true)]

@@ -220,7 +220,7 @@ async fn a_healed_database_needs_no_export() {
     marked.servers[2] = start(marked.cluster.node(3), &marked.disks[2]).await;
     marked.assert_agreement().await;
     let admin = marked.cluster.client().build_admin().unwrap();
-    eventually(async || admin.verify().await.is_ok()).await;
+    admin.verify().await.unwrap();
     assert_eq!(marked.disks[2].count("snapshot"), 0);
 }
 

@@ -258,7 +258,8 @@ async fn a_failed_node_does_not_wait_for_a_view() {
     let server = super::start(node.node(|it| it.apply_on(ApplyOn::Driver)), &disk).await;
     disk.hold("view");
     let client = server.client().with_timeout(LONG / 10);
-    eventually(async || client.query(&()).await.is_err() && disk.count("view") == 1).await;
+    client.query(&()).await.unwrap_err();
+    assert_eq!(disk.count("view"), 1);
 
     disk.lock().panicking = "commit";
     client.submit(add("a")).await.unwrap_err();
