@@ -104,7 +104,7 @@ def check_changes(tree: Path) -> bool:
     steady = {root: program for root, program in steady.items() if program.changed}
     print(f"tests on the wall clock are only compiled; {len(steady)} of {len(changed)} programs have others", flush=True)
     if changed:
-        released_changes.turn_off_unchanged(list(changed.values()))
+        released_changes.turn_off_unchanged(list(changed.values()), list(steady.values()))
         select_tests(tree, set(changed))
         redirect_workspace(tree)
         if not cargo(tree, tree, "test", "--no-run", "--test=*"):
@@ -112,7 +112,6 @@ def check_changes(tree: Path) -> bool:
     if not steady:
         print(released_changes.NOTHING_DIFFERS)
         return True
-    released_changes.turn_off_unchanged(list(steady.values()))
     select_tests(tree, set(steady))
     return run_tests(tree)
 

@@ -184,10 +184,14 @@ def reachable(module: Module) -> set[Module]:
     return found
 
 
-def turn_off_unchanged(programs: list[Program]) -> None:
-    """Removes each unchanged test, or makes it dead code."""
+def turn_off_unchanged(programs: list[Program], running: list[Program] | None = None) -> None:
+    """Removes each unchanged test, or makes it dead code.
+
+    A changed test that `running` lacks becomes dead code, too. The compiler checks it, and generates nothing for it.
+    """
     parts = [it for program in programs for it in program.parts]
     changed = {(it.module.file, it.item) for program in programs for it in program.changed}
+    runs = changed if running is None else {(it.module.file, it.item) for program in running for it in program.changed}
     names: dict[Path, set[str]] = {it.module.file: set() for it in parts}
     for program in programs:
         for file in {it.module.file for it in program.parts}:
@@ -198,7 +202,8 @@ def turn_off_unchanged(programs: list[Program]) -> None:
     def reduced(file: Path, text: str) -> str:
         for item in released_items.parse(text):
             if (file, item) in changed:
-                return text
+                is_dead = item.is_test and (file, item) not in runs and item.name not in mentioned
+                return TEST.sub("\n", text) if is_dead else text
             if item.is_test:
                 # The other tests keep the numbers of their lines.
                 return text if item.name in mentioned else "\n" * text.count("\n")

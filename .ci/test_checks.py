@@ -209,6 +209,13 @@ class ReleasedChanges(unittest.TestCase):
         self.assertNotIn("#[test]", a + c)
         self.assertEqual(b, self.TREE["p/tests/it/b.rs"])
 
+    def test_a_changed_test_that_must_not_run_keeps_its_code(self) -> None:
+        program = self.compare("p/tests/it/a.rs", "assert!(x)", "assert!(!x)")
+        released_changes.turn_off_unchanged([program], running=[])
+        text = program.changed[0].module.file.read_text()
+        self.assertIn("fn one() { assert!(x); start(); }", text)
+        self.assertNotIn("#[test]", text)
+
     def test_a_test_that_main_names_is_selected_alone(self) -> None:
         main = 'mod a;\nmod b;\nfn main() {\n    let all = vec![plain("one", a::one), plain("two", b::two)];\n    trials::run(all)\n}\n'
         with patch.dict(self.TREE, {self.MAIN: main}):
