@@ -251,6 +251,10 @@ impl Dialler {
             return;
         }
         let recent = schedule.last.filter(|last| now.since(*last) < GRACE);
+        // A founding needs many refreshes, and `learn_key` cannot wait for the longest pause.
+        if directory.cluster.is_some() && !directory.has_key() && directory.has_only_rosters() {
+            schedule.streak = schedule.streak.min(2);
+        }
         let at = recent.map_or(now, |last| now.max(last + PAUSES.ceiling(schedule.streak)));
         schedule.streak = recent.map_or(0, |_| schedule.streak.saturating_add(1));
         schedule.last = Some(at);

@@ -100,19 +100,25 @@ async fn a_client_and_each_watch_report_a_new_cluster_once() {
 #[tokio::test(start_paused = true)]
 async fn a_client_from_before_the_founding_reports_a_new_cluster() {
     on_each_log(|protocol| async move {
-        for watches_first in [false, true] {
-            let cluster = MemoryCluster::named(1);
-            let start = || serve(cluster.node(1).protocol(protocol));
-            let server = start().await;
+        // Several nodes need an election, during which the client's pauses grow.
+        let elections = [(3, false); 4]
+            .into_iter()
+            .filter(|_| protocol == Protocol::Raft);
+        for (size, watches_first) in elections.chain([(1, false), (1, true)]) {
+            let cluster = MemoryCluster::named(size);
+            let start = || cluster.start(|_, it| it.protocol(protocol).start(Counters::default()));
+            let _first = start().await.unwrap();
             let client = cluster.client().connect::<Counters>().await.unwrap();
             if watches_first {
                 assert_eq!(client.watch("a").next().await, Some(Ok(0)));
             }
             assert_eq!(client.submit("a".into()).await, Ok(1));
 
-            server.shutdown().await.unwrap();
-            cluster.wipe(1);
-            let _server = start().await;
+            for number in 1..=size {
+                cluster.crash(number).await;
+                cluster.wipe(number);
+            }
+            let _servers = start().await.unwrap();
             let error = client.query("a").await.unwrap_err();
             assert_eq!(error.kind(), FailureKind::ClusterReplaced, "{error}");
         }
