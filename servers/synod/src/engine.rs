@@ -118,7 +118,7 @@ impl Engine {
         let shared = Shared::new(is_durable);
         let hosted = Hosted::load(&shared, &mut records)?;
         let engine = Self {
-            views: queries::start(&shared, app.views()?, stored),
+            views: queries::start(&shared, app.views()?, stored, &options),
             app,
             options,
             cluster,

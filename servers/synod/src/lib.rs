@@ -53,6 +53,7 @@ mod builtin;
 mod cause;
 mod client;
 mod cluster;
+mod crash;
 pub mod durable;
 pub mod encoding;
 mod endpoint;

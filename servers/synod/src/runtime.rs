@@ -218,16 +218,18 @@ impl Clock for Runtime {
 }
 
 /// Lets all later threads of servers follow the clock of the caller's runtime, if that is paused.
-pub(crate) fn follow_paused_clock() {
+/// Returns whether this call has begun that.
+pub(crate) fn follow_paused_clock() -> bool {
     #[cfg(feature = "tokio")]
     if let Ok(handle) = tokio::runtime::Handle::try_current() {
         thread_local!(static PAUSED: std::cell::Cell<Option<tokio::runtime::Id>> = const { std::cell::Cell::new(None) });
         if lockstep::is_on() {
             let is_same = PAUSED.get().is_none_or(|it| it == handle.id());
-            return assert!(
+            assert!(
                 is_same,
                 "drop the earlier paused runtime of this thread first"
             );
+            return false;
         }
         // tokio does not tell whether its clock is paused, so compare it with that of the system.
         let before = tokio::time::Instant::now();
@@ -237,8 +239,10 @@ pub(crate) fn follow_paused_clock() {
             let clock = synod_node::clock::TokioClock::new();
             PAUSED.set(Some(handle.id()));
             handle.spawn(lockstep::begin(clock, Duration::from_mins(1)));
+            return true;
         }
     }
+    false
 }
 
 /// Returns a random seed for jitter.

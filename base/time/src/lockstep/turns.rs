@@ -273,8 +273,8 @@ impl Run {
             self.end();
             panic!(
                 "the thread `{}` has held the paused clock for {:?} of real time; no task runs \
-                 meanwhile, so let the state wait through `synod::test::block_on`, or do not pause \
-                 the clock",
+                 meanwhile, so let the state wait through `synod::test::block_on`, but never in a \
+                 task, or do not pause the clock",
                 thread.name().unwrap_or_default(),
                 self.patience
             );

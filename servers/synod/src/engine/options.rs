@@ -1,12 +1,12 @@
 //! The settings of an engine.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::time::Duration;
 
 use synod_core::LogIndex;
 
 use crate::cause::Wording;
+use crate::crash::Crash;
 use crate::verification::Divergence;
 
 /// The settings of an engine.
@@ -23,8 +23,7 @@ pub(crate) struct Options {
     pub(crate) may_block: bool,
     /// The build of this program, if its state is in tables.
     pub(crate) build_of_tables: Option<String>,
-    /// A token by which a test learns that the engine has dropped the state.
-    pub(crate) token: Option<Arc<()>>,
+    pub(crate) crash: Option<Crash>,
     /// The names of the nodes, only for messages: they may differ between replicas.
     pub(crate) wording: Wording,
 }

@@ -12,6 +12,7 @@ use synod_time::lockstep;
 use super::app::RawView;
 use super::feed_page::FeedPage;
 use super::hosted;
+use super::options::Options;
 use super::shared::{News, Queries, Shared};
 use super::watches::{ANY_ENTRY, OWN_COMMAND};
 use crate::encoding::describe;
@@ -54,7 +55,12 @@ impl Queries {
 }
 
 /// Prepares the views of a state that is at the entry `stored`.
-pub(super) fn start(shared: &Arc<Shared>, views: Vec<RawView>, stored: LogIndex) -> Vec<View> {
+pub(super) fn start(
+    shared: &Arc<Shared>,
+    views: Vec<RawView>,
+    stored: LogIndex,
+    options: &Options,
+) -> Vec<View> {
     *lock(&shared.queries) = Queries {
         running: vec![None; views.len().max(1)],
         has_views: !views.is_empty(),
@@ -63,9 +69,12 @@ pub(super) fn start(shared: &Arc<Shared>, views: Vec<RawView>, stored: LogIndex)
         ..Queries::default()
     };
 
-    let track = |(slot, mut view): (usize, RawView)| -> View {
+    let track = |(slot, view): (usize, RawView)| -> View {
         let shared = Arc::clone(shared);
+        // A tuple drops its fields in their order.
+        let mut both = (view, options.crash.clone());
         Box::new(move |query| {
+            let (view, _) = &mut both;
             let response = run(&shared, slot, (query, true), || view(query));
             // Read afterwards: a session token must cover all that the view may have seen.
             let index = lock(&shared.queries).committing;

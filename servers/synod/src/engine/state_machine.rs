@@ -1,12 +1,14 @@
 //! The engine as the state machine of a node.
 
 use bytes::Bytes;
+use futures::FutureExt as _;
 use synod_core::session::{SessionCommand, SessionResponse, SessionTable};
 use synod_core::{Chunks, Decode as _, Encode as _, LogIndex, StateMachine, StateMachineError};
 
 use super::freezes::Freeze;
 use super::panics::flatten;
 use super::{Batch, Engine, markers, queries, stored};
+use crate::crash::CRASHED;
 use crate::durable::Result;
 use crate::encoding::failure;
 use crate::runtime::lock;
@@ -20,6 +22,7 @@ impl StateMachine for Engine {
         let Ok(entry) = SessionCommand::decode_all(command.clone()) else {
             return SessionResponse::Malformed.to_bytes();
         };
+        fail_after_crash(self);
         self.answer(index, entry).unwrap_or_else(|error| {
             self.batch = Batch::Failed(error.to_string());
             Bytes::new()
@@ -63,6 +66,7 @@ impl StateMachine for Engine {
     }
 
     fn end_batch(&mut self, through: LogIndex) -> std::result::Result<(), StateMachineError> {
+        fail_after_crash(self);
         self.commit(through.max(self.stored)).map_err(flatten)
     }
 
@@ -72,6 +76,13 @@ impl StateMachine for Engine {
 
     fn comparable_bytes(&self) -> std::result::Result<Option<Chunks>, StateMachineError> {
         self.app.comparable_bytes(Box::new(drop)).map_err(flatten)
+    }
+}
+
+/// Lets a node that a test has crashed begin no further command or commit.
+fn fail_after_crash(engine: &mut Engine) {
+    if (engine.options.crash.clone()).is_some_and(|it| it.now_or_never().is_some()) {
+        engine.batch = Batch::Failed(CRASHED.into());
     }
 }
 

@@ -5,10 +5,9 @@ pub(super) mod ignored_settings;
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::AbortRegistration;
 use synod_core::{LogIndex, LogStorage, NodeId};
 use synod_node::stream::{Network, Security, StreamConfigBuilder};
 use synod_node::wal::{Wal, WalConfig};
@@ -23,6 +22,7 @@ use super::settings::Settings;
 use crate::builtin::BuiltIn;
 use crate::cause::Advise;
 use crate::cluster::Cluster;
+use crate::crash::Crash;
 use crate::files::DataDirectory;
 use crate::verification::Divergence;
 
@@ -412,11 +412,8 @@ pub(crate) fn on_directory(mut builder: ServerBuilder, directory: DataDirectory)
 }
 
 /// Lets a test end the server as a crash does.
-pub(crate) fn until_crash(
-    mut builder: ServerBuilder,
-    crash: (AbortRegistration, Weak<()>),
-) -> ServerBuilder {
-    builder.settings.crash = Some(crash);
+pub(crate) fn until_crash(mut builder: ServerBuilder, crash: &Crash) -> ServerBuilder {
+    builder.settings.crash = crash.downgrade();
     builder
 }
 

@@ -3,10 +3,10 @@
 pub(super) mod validation;
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::AbortRegistration;
+use futures::future::{Abortable, Pending, WeakShared};
 use synod_core::NodeId;
 use synod_node::stream::{Network, Security};
 use synod_node::wal::WalConfig;
@@ -31,8 +31,8 @@ pub(super) struct Settings {
     pub(super) name: Option<String>,
     pub(super) peers: String,
     pub(super) data: DataDirectory,
-    /// The signal by which a test crashes the node, and a token that the state and its views hold.
-    pub(super) crash: Option<(AbortRegistration, Weak<()>)>,
+    /// The signal by which a test crashes the node. The test does not wait for a mere builder.
+    pub(super) crash: Option<WeakShared<Abortable<Pending<()>>>>,
     pub(super) found: bool,
     pub(super) join: bool,
     pub(super) waits_for_init: bool,

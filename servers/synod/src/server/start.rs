@@ -28,7 +28,7 @@ mod serving;
 
 use std::marker::PhantomData;
 
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, FutureExt as _};
 use synod_core::StateMachine;
 use synod_core::replicated_log::LogConfig;
 
@@ -36,6 +36,7 @@ use super::builder::ServerBuilder;
 use super::protocol::{Builders, Protocol};
 use super::running::{Running, Server};
 use super::shutdown_guard::InUse;
+use crate::crash::{CRASHED, unless_crashed};
 use crate::durable::Durable;
 use crate::encoding::{decode_state, encode_state};
 use crate::endpoint::Rules;
@@ -53,7 +54,8 @@ impl ServerBuilder {
     /// starts.
     ///
     /// This does not wait for a leader, so nodes may restart in any order; requests and [`Server::ready`] do. Only a node
-    /// with an empty directory waits: for the peer with the lowest id, or as [`Server::named`] says.
+    /// with an empty directory waits: for the peer with the lowest id, or as [`Server::named`] says. A named
+    /// node then waits up to a second for its first write, so that it keeps its id after a power cut.
     ///
     /// # Errors
     ///
@@ -131,11 +133,13 @@ pub(crate) async fn host<S>(
 /// Boxed, so that the protocols are compiled with this crate and not again with each change of the application.
 #[inline(never)]
 fn launch(
-    builder: ServerBuilder,
+    mut builder: ServerBuilder,
     app: Box<dyn App>,
     rules: Rules,
 ) -> BoxFuture<'static, Result<Running, StartError>> {
-    Box::pin(async move {
+    let crash = builder.settings.crash.take().and_then(|it| it.upgrade());
+    builder.settings.engine.crash.clone_from(&crash);
+    let start = Box::pin(async move {
         let opened = Box::pin(Opened::new(Checked::new(builder, app, rules)?)).await?;
         match opened.parts.settings.protocol {
             Protocol::Raft => run(opened, Builders::raft).await,
@@ -143,7 +147,9 @@ fn launch(
             Protocol::FastPaxos => run(opened, Builders::fast_paxos).await,
             Protocol::Zab => run(opened, Builders::zab).await,
         }
-    })
+    });
+    let crashed = || Err(StartError::Unreachable(CRASHED.into()));
+    Box::pin(unless_crashed(crash, start).map(move |it| it.unwrap_or_else(crashed)))
 }
 
 /// Runs the phases that depend on the protocol. Each future is boxed, because in a debug build the

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::channel::mpsc;
-use futures::future::{pending, try_join_all};
+use futures::future::{self, FutureExt as _, WeakShared, pending, try_join_all};
 use futures::stream::{self, AbortHandle, abortable};
 use futures::{Stream, StreamExt as _};
 use synod_core::NodeId;
@@ -17,6 +17,7 @@ use synod_node::wal::sim_files::SimFiles;
 use synod_time::lockstep;
 
 use crate::client::ClientBuilder;
+use crate::crash::Crash;
 use crate::error::StartError;
 use crate::files::DataDirectory;
 use crate::runtime::{Runtime, follow_paused_clock, lock};
@@ -35,7 +36,7 @@ const WINDOW: usize = 8;
 /// The network and the directories of a cluster in memory. It hands out the builders of real
 /// servers and clients, which open no port and write no file. Clones are the same cluster.
 ///
-/// If tokio's clock is paused when the cluster is made, the servers run on
+/// If tokio's clock is paused before the first server starts, the servers run on
 /// [virtual time](crate::manual::using::testing#virtual-time).
 ///
 /// ```
@@ -64,6 +65,7 @@ const WINDOW: usize = 8;
 pub struct MemoryCluster {
     size: u64,
     is_named: bool,
+    seed: u64,
     /// The hosts by their addresses.
     hosts: Arc<Mutex<BTreeMap<String, Host>>>,
 }
@@ -75,10 +77,8 @@ struct Host {
     is_isolated: bool,
     /// The handles that end the connections of this host.
     connections: Vec<AbortHandle>,
-    /// The handles that end its servers.
-    servers: Vec<AbortHandle>,
-    /// The states of these servers hold clones.
-    token: Arc<()>,
+    /// The switch that ends its present servers, and their signal.
+    power: Option<(AbortHandle, Crash)>,
 }
 
 impl MemoryCluster {
@@ -90,6 +90,7 @@ impl MemoryCluster {
         Self {
             size,
             is_named: false,
+            seed: 0,
             hosts: Arc::default(),
         }
     }
@@ -107,8 +108,9 @@ impl MemoryCluster {
     /// of threads. On a new runtime, one seed always gives one run. On the wall clock, this does
     /// nothing.
     #[must_use]
-    pub fn seed(self, seed: u64) -> Self {
+    pub fn seed(mut self, seed: u64) -> Self {
         lockstep::add_seed(seed);
+        self.seed = seed;
         self
     }
 
@@ -126,7 +128,8 @@ impl MemoryCluster {
     }
 
     /// Returns the builder of a node, which continues with the data of its earlier starts. A node
-    /// beyond `size` [joins](ServerBuilder::join) the cluster.
+    /// beyond `size` [joins](ServerBuilder::join) the cluster. If it has a name, its start waits
+    /// until an [`Admin`](crate::Admin) adds it.
     ///
     /// [`data`](ServerBuilder::data) puts the node on a real directory, which
     /// [`restore`](ServerBuilder::restore) and [`Admin::recover`](crate::Admin::recover) need.
@@ -141,12 +144,18 @@ impl MemoryCluster {
         };
         let listed = (1..=self.size).chain((!is_founder).then_some(node));
         let peers = listed.map(|peer| format!("{prefix}{peer}={},", self.address(peer)));
-        let (handle, crash) = AbortHandle::new_pair();
-        let (directory, token) = self.host(&self.address(node), |host| {
-            host.servers.push(handle);
-            (host.data.clone(), Arc::downgrade(&host.token))
+        // The cluster may be older than the pause of the clock, or than its runtime.
+        if follow_paused_clock() {
+            lockstep::add_seed(self.seed);
+        }
+        let builder = self.host(&self.address(node), |host| {
+            let (_, crash) = host.power.get_or_insert_with(|| {
+                let (signal, switch) = future::abortable(pending());
+                (switch, signal.shared())
+            });
+            on_directory(until_crash(builder, crash), host.data.clone())
         });
-        on_directory(until_crash(builder, (crash, token)), directory)
+        builder
             .peers(String::from_iter(peers))
             .peer_network(self.network(node))
             .client_network(self.interface(self.address(node), CLIENTS))
@@ -179,17 +188,27 @@ impl MemoryCluster {
         self.host(&self.address(node), |host| host.is_isolated = false);
     }
 
-    /// Cuts the power of a node. Its server ends at once, and [`Server::stopped`] returns an error.
+    /// Cuts the power of a node. Its server ends at once, and [`Server::stopped`] or its start returns an error.
     /// The next builder of the node finds only a random part of the writes that were not synced.
     /// Tables, and a log in a real directory, keep all their writes.
     ///
-    /// No method of the state can be interrupted. The future is ready when those under way have
-    /// returned and the state is dropped, so await it before you open the tables or the database
-    /// again. It does not wait for an export, which only reads.
-    /// To crash a node that waits in its start, also drop the future of that start.
+    /// The node begins no further command or commit, but no method of the state can be interrupted.
+    /// The future is ready when those under way have returned and the state is dropped, so await it
+    /// before you open the tables or the database again. It does not wait for an export, which only reads.
+    ///
+    /// # Panics
+    ///
+    /// The cluster has no node with this number.
     pub fn crash(&self, node: u64) -> impl Future<Output = ()> + Send + use<> {
-        let token = self.host(&self.address(node), |host| {
-            let handles = host.servers.drain(..).chain(host.connections.drain(..));
+        let is_known =
+            (1..=self.size).contains(&node) || lock(&self.hosts).contains_key(&self.address(node));
+        assert!(
+            is_known,
+            "the cluster has no node {node}: the numbers begin at 1, and are not ids"
+        );
+        let signal = self.host(&self.address(node), |host| {
+            let (switch, signal) = host.power.take().unzip();
+            let handles = switch.into_iter().chain(host.connections.drain(..));
             handles.for_each(|it| it.abort());
             // In a copy, because the threads of the server finish their jobs.
             let copy = SimFiles::new(lockstep::random());
@@ -199,19 +218,20 @@ impl MemoryCluster {
                     copy.put(&name, &left.contents(&name));
                 }
             }
-            Arc::downgrade(&host.token)
+            signal?.downgrade()
         });
         async move {
             while let Ok(runtime) = Runtime::current() {
                 runtime.sleep(Duration::from_millis(1)).await;
-                if token.strong_count() <= 1 {
+                if signal.as_ref().and_then(WeakShared::upgrade).is_none() {
                     break;
                 }
             }
         }
     }
 
-    /// Gives a node an empty directory for its next start, as after the loss of its disk.
+    /// Gives a node an empty directory for its next start, as after the loss of its disk. Real
+    /// directories, such as those of tables, are yours to delete.
     pub fn wipe(&self, node: u64) {
         let address = self.address(node);
         self.host(&address, |it| it.data = DataDirectory::in_memory(&address));
@@ -235,8 +255,7 @@ impl MemoryCluster {
             ports: [(); 2].map(|()| Tunnel::new(|_| pending())),
             is_isolated: false,
             connections: Vec::new(),
-            servers: Vec::new(),
-            token: Arc::default(),
+            power: None,
         };
         access(lock(&self.hosts).entry(address.into()).or_insert_with(new))
     }

@@ -180,8 +180,69 @@ async fn a_crash_waits_for_the_methods_of_the_state() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_crash_ends_a_transaction_and_waits_for_no_later_server() {
+    let (cluster, disk) = (MemoryCluster::new(1), crate::fake::Disk::default());
+    let server = cluster.node(1).start_durable(disk.open()).await.unwrap();
+    server.ready(PATIENCE).await.unwrap();
+    disk.hold("apply");
+    let client = server.client().with_timeout(Duration::from_secs(1));
+    let commands = ["a", "b"].map(|row| client.submit(crate::fake::Command::Add(row.into())));
+    futures::future::join_all(commands).await;
+
+    let crash = cluster.crash(1);
+    let _next = cluster
+        .node(1)
+        .start_durable(crate::fake::Disk::default().open())
+        .await;
+    disk.lock().calls.clear();
+    disk.hold("");
+    soon(crash).await;
+    assert_eq!(disk.lock().calls, [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_crash_ends_a_start_and_waits_for_its_state() {
+    let (cluster, disk) = (MemoryCluster::new(1), crate::fake::Disk::default());
+    disk.hold("records");
+    let start = tokio::spawn(cluster.node(1).start_durable(disk.open()));
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    let mut crash = Box::pin(cluster.crash(1));
+    timeout(Duration::from_secs(1), &mut crash)
+        .await
+        .unwrap_err();
+    disk.hold("");
+    soon(crash).await;
+    assert_says(start.await.unwrap(), "the test has crashed");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_named_node_keeps_its_id_in_a_crash_right_after_its_start() {
+    for number in [1, 2, 3, 1, 2, 3] {
+        let cluster = MemoryCluster::named(3);
+        let servers = start(&cluster).await;
+        cluster.crash(number).await;
+        let again = soon(cluster.node(number).start(Counters::default()))
+            .await
+            .unwrap();
+        assert_eq!(
+            again.node().node(),
+            servers[number as usize - 1].node().node()
+        );
+    }
+}
+
+#[test]
+#[should_panic = "the cluster has no node 0"]
+fn a_crash_needs_the_number_of_a_node() {
+    drop(MemoryCluster::new(3).crash(0));
+}
+
+#[tokio::test]
 async fn a_local_read_takes_virtual_time() {
-    let servers = start(&MemoryCluster::new(1)).await;
+    // The clock may be paused after the cluster is made.
+    let cluster = MemoryCluster::new(1);
+    tokio::time::pause();
+    let servers = start(&cluster).await;
     servers[0].client().query("a").await.unwrap();
     let began = tokio::time::Instant::now();
     servers[0].client().query("a").await.unwrap();

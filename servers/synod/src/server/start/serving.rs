@@ -2,12 +2,14 @@
 //! answers.
 
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use futures::FutureExt as _;
 use futures::channel::mpsc;
-use futures::future::{Abortable, OptionFuture, join};
+use futures::future::{OptionFuture, join};
 use synod_core::replicated_log::FailStop;
 use synod_node::{Environment, Node, NodeError, StorageError};
+use synod_time::timeout;
 use tracing::{Instrument as _, Span};
 
 use super::joined::Joined;
@@ -15,9 +17,9 @@ use super::linked::Log;
 use super::opened::Parts;
 use crate::address_book::AddressBook;
 use crate::client::{RawClient, Route};
+use crate::crash::{CRASHED, unless_crashed};
 use crate::endpoint::{self, Doors, Endpoint, Gate, Operations, Question, Reachability, Readiness};
 use crate::engine::markers;
-use crate::engine::queries::View;
 use crate::runtime::lock;
 use crate::server::peers::command_compatibility;
 use crate::server::peers::lifecycle_driver::{self, Driver};
@@ -29,6 +31,9 @@ use crate::server::settings::Settings;
 use crate::server::shutdown_guard::{InUse, Released};
 use crate::server::tasks::{application, replica_comparison, services};
 
+/// The longest wait for the first write of a new node.
+const FIRST_WRITE: Duration = Duration::from_secs(1);
+
 /// Spawns the tasks of a server. They end with its node.
 pub(super) async fn serve<L: Log>(joined: Joined<L>, in_use: &InUse, ended: Released) -> Running {
     let Joined {
@@ -36,28 +41,14 @@ pub(super) async fn serve<L: Log>(joined: Joined<L>, in_use: &InUse, ended: Rele
     } = joined;
     let Parts {
         runtime,
-        mut settings,
+        settings,
         restored,
         mut engine,
         ..
     } = parts;
 
     let shared = Arc::clone(&engine.shared);
-    let mut views = std::mem::take(&mut engine.views);
-    let (crash, token) = settings.crash.take().unzip();
-    let token = token.and_then(|it| it.upgrade());
-    if let Some(token) = token.clone() {
-        let holding = |view| -> View {
-            // A tuple drops its fields in their order.
-            let mut both: (View, _) = (view, Arc::clone(&token));
-            Box::new(move |query| {
-                let (view, _) = &mut both;
-                view(query)
-            })
-        };
-        views = views.into_iter().map(holding).collect();
-        engine.options.token = Some(token);
-    }
+    let views = std::mem::take(&mut engine.views);
     let founds = restored.state.is_none() && log.status().voters.contains(&settings.id);
     let engine = engine
         .run_as(settings.id)
@@ -125,16 +116,11 @@ pub(super) async fn serve<L: Log>(joined: Joined<L>, in_use: &InUse, ended: Rele
     let (server, observer) = (Arc::clone(&endpoint), settings.observer());
     let reporter = settings.reporter();
     let guards = (cancel_on_drop, peers.links);
+    let crash = settings.engine.crash.clone();
     let run = async move {
-        // The log must be closed, too.
-        let _token = token;
-        let run = node.with_views(views).run();
-        let outcome = match crash {
-            None => run.await,
-            Some(crash) => (Abortable::new(Box::pin(run), crash).await).unwrap_or_else(|_| {
-                Err(StorageError::Failed("the test has crashed the node".into()).into())
-            }),
-        };
+        // The clone lasts until the log is closed.
+        let run = unless_crashed(crash.clone(), Box::pin(node.with_views(views).run())).await;
+        let outcome = run.unwrap_or_else(|| Err(StorageError::Failed(CRASHED.into()).into()));
         reporter.finish();
         report_end(&server, outcome, &observer).await;
         // This ends the other tasks. A panic of the node drops the guards, too.
@@ -147,7 +133,7 @@ pub(super) async fn serve<L: Log>(joined: Joined<L>, in_use: &InUse, ended: Rele
         Span::none()
     };
     in_use.spawn(&runtime, run.instrument(span).boxed());
-    Running {
+    let running = Running {
         client: RawClient::new(Route::Local(Arc::clone(&endpoint), None)),
         endpoint,
         client_address: joined.client_address,
@@ -155,6 +141,18 @@ pub(super) async fn serve<L: Log>(joined: Joined<L>, in_use: &InUse, ended: Rele
         ended,
         #[cfg(feature = "tls")]
         tls: settings.tls.zip(peers.protection.tls),
+    };
+    if restored.state.is_none() && settings.name.is_some() {
+        _ = timeout(&runtime, FIRST_WRITE, first_write(&running.endpoint)).await;
+    }
+    running
+}
+
+/// Waits until the log has stored something. After a crash before that, a named node could not tell
+/// its empty log from a lost one, and would give up its id.
+async fn first_write(Endpoint { node, runtime, .. }: &Endpoint) {
+    while (node.report().await).is_ok_and(|it| it.latencies.sync.count() == 0) {
+        runtime.sleep(FIRST_WRITE / 1000).await;
     }
 }
 
