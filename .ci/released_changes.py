@@ -197,7 +197,8 @@ def turn_off_unchanged(programs: list[Program], running: list[Program] | None = 
         for file in {it.module.file for it in program.parts}:
             names[file].update(it.item.name for it in program.changed if it.item.name)
     # A test may call another one, or start it in a process.
-    mentioned = {word for it in parts for word in it.words if word != it.item.name}
+    callers = [it for it in parts if "unavailable!" not in it.item.code or it.item.name]
+    mentioned = {word for it in callers for word in it.words if word != it.item.name}
 
     def reduced(file: Path, text: str) -> str:
         for item in released_items.parse(text):

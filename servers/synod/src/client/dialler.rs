@@ -252,7 +252,7 @@ impl Dialler {
         }
         let recent = schedule.last.filter(|last| now.since(*last) < GRACE);
         // A founding needs many refreshes, and `learn_key` cannot wait for the longest pause.
-        if directory.cluster.is_some() && !directory.has_key() && directory.has_only_rosters() {
+        if !directory.has_key() && !directory.routes.is_empty() && directory.has_only_rosters() {
             schedule.streak = schedule.streak.min(2);
         }
         let at = recent.map_or(now, |last| now.max(last + PAUSES.ceiling(schedule.streak)));

@@ -1,7 +1,6 @@
 //! The engine as the state machine of a node.
 
 use bytes::Bytes;
-use futures::FutureExt as _;
 use synod_core::session::{SessionCommand, SessionResponse, SessionTable};
 use synod_core::{Chunks, Decode as _, Encode as _, LogIndex, StateMachine, StateMachineError};
 
@@ -81,7 +80,7 @@ impl StateMachine for Engine {
 
 /// Lets a node that a test has crashed begin no further command or commit.
 fn fail_after_crash(engine: &mut Engine) {
-    if (engine.options.crash.clone()).is_some_and(|it| it.now_or_never().is_some()) {
+    if (engine.options.crash.as_ref()).is_some_and(|it| it.peek().is_some()) {
         engine.batch = Batch::Failed(CRASHED.into());
     }
 }

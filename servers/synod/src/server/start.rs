@@ -137,7 +137,11 @@ fn launch(
     app: Box<dyn App>,
     rules: Rules,
 ) -> BoxFuture<'static, Result<Running, StartError>> {
-    let crash = builder.settings.crash.take().and_then(|it| it.upgrade());
+    let crashed = || Err(StartError::Unreachable(CRASHED.into()));
+    let crash = match builder.settings.crash.take().map(|it| it.upgrade()) {
+        Some(None) => return Box::pin(async move { crashed() }),
+        signal => signal.flatten(),
+    };
     builder.settings.engine.crash.clone_from(&crash);
     let start = Box::pin(async move {
         let opened = Box::pin(Opened::new(Checked::new(builder, app, rules)?)).await?;
@@ -148,7 +152,6 @@ fn launch(
             Protocol::Zab => run(opened, Builders::zab).await,
         }
     });
-    let crashed = || Err(StartError::Unreachable(CRASHED.into()));
     Box::pin(unless_crashed(crash, start).map(move |it| it.unwrap_or_else(crashed)))
 }
 

@@ -213,6 +213,10 @@ async fn a_crash_ends_a_start_and_waits_for_its_state() {
     disk.hold("");
     soon(crash).await;
     assert_says(start.await.unwrap(), "the test has crashed");
+
+    let unbegun = cluster.node(1).start_durable(disk.open());
+    cluster.crash(1).await;
+    assert_says(unbegun.await, "the test has crashed");
 }
 
 #[tokio::test(start_paused = true)]
