@@ -59,7 +59,7 @@ impl Writers {
         }
         let since = step.builds_since;
         let list = || since.0.to_string();
-        for table in std::mem::take(&mut tx.writers) {
+        while let Some(table) = tx.writers.pop() {
             self.add(&table, step);
             // An earlier build can get this row by a snapshot or a rollback.
             if step.is_unlisted && !has_line(stored(tx, &table).1, UNLISTED, &list()) {
