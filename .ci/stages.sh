@@ -447,6 +447,7 @@ stage_bench() {
     apt protobuf-compiler protoc
     has_browser || apt_install chromium
     cargo clippy --manifest-path bench/Cargo.toml --workspace --all-targets -- -D warnings
+    cargo clippy --manifest-path bench/embedded/Cargo.toml -- -D warnings
     checked cargo test --manifest-path bench/Cargo.toml -p synod-bench -p synod-bench-consensus -p synod-bench-io
 }
 

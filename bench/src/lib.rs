@@ -19,16 +19,22 @@ mod conditions;
 pub mod data;
 mod documents;
 mod harness;
+#[cfg(feature = "load")]
+pub mod load;
 mod page;
 mod plot;
 mod statistics;
 mod text;
+#[cfg(feature = "load")]
+mod usage;
 
 pub use data::{Metric, Subject};
 pub use documents::fill_document;
 pub use harness::{Bench, NoOptions, Recorder, Turn, directory, exit_code, main};
 pub use page::write_page;
 pub use statistics::percentile;
+#[cfg(feature = "load")]
+pub use usage::{Usage, own_cpu};
 
 /// The result of anything in a bench: errors are only printed.
 pub type Result<T = ()> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;

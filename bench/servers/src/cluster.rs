@@ -12,12 +12,12 @@ use futures::future::try_join_all;
 use rustix::process::{Pid, Signal, kill_process};
 use synod::core::ClusterId;
 use synod::{ClientBuilder, Server, ServerBuilder};
-use synod_bench::Result;
+use synod_bench::{Result, Usage};
 use synod_testkit::certificates::{Holder, params};
 use tempfile::TempDir;
 use tokio::time::{sleep, timeout};
 
-use crate::{System, Usage, delay};
+use crate::{System, delay};
 
 /// The processes of one system. Dropping the cluster kills them and removes their data.
 #[derive(Debug)]

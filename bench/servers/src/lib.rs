@@ -3,10 +3,8 @@
 mod cluster;
 pub mod delay;
 pub mod etcd;
-pub mod load;
 pub mod postgres;
 mod system;
-mod usage;
 
 use std::process::ExitCode;
 
@@ -17,7 +15,6 @@ use tokio::task::LocalSet;
 
 pub use cluster::{Cluster, in_process};
 pub use system::System;
-pub use usage::{Usage, own_cpu};
 
 /// Runs a part on one thread.
 pub fn main<O: clap::Args>(name: &str, part: impl AsyncFnOnce(&Bench, O) -> Result) -> ExitCode {

@@ -16,8 +16,9 @@ use process::Supervisor;
 
 const WORKSPACE: &str = env!("CARGO_MANIFEST_DIR");
 
-/// Each is a program of the workspace. The names of its helper programs begin with its own.
-const PARTS: [&str; 11] = [
+/// Each is a program. The names of its helper programs begin with its own.
+const PARTS: [&str; 12] = [
+    EMBEDDED,
     "service",
     "count",
     "consensus",
@@ -31,6 +32,12 @@ const PARTS: [&str; 11] = [
     "cache",
 ];
 
+/// This part has a workspace of its own.
+const EMBEDDED: &str = "embedded";
+
+/// Each of these builds synod once more, so `--quick` runs it only if it is named.
+const SLOW_TO_BUILD: [&str; 2] = [EMBEDDED, "count"];
+
 /// Compares synod with its peers, and writes the results as JSON and as a page with plots.
 #[derive(Parser)]
 #[command(bin_name = "cargo compare")]
@@ -38,7 +45,7 @@ struct Options {
     /// The parts to run [default: all]
     #[arg(value_parser = PARTS)]
     parts: Vec<String>,
-    /// Fewer passes and cases
+    /// Fewer passes and cases, and one build: `embedded` and `count` run only if named
     #[arg(long)]
     quick: bool,
     /// Passes over all subjects
@@ -85,8 +92,10 @@ fn main() -> ExitCode {
 }
 
 fn compare(options: &Options) -> Result {
-    let is_wanted =
-        |name: &&str| options.parts.is_empty() || options.parts.iter().any(|it| it == name);
+    let is_wanted = |name: &&str| match options.parts.is_empty() {
+        true => !(options.quick && SLOW_TO_BUILD.contains(name)),
+        false => options.parts.iter().any(|it| it == name),
+    };
     let names = Vec::from_iter(PARTS.into_iter().filter(is_wanted));
     let own = options.own.join(" ");
     let has_owner = own.is_empty() || names.len() == 1;
@@ -136,11 +145,11 @@ fn compare(options: &Options) -> Result {
 }
 
 /// Returns the profile of a part. Servers are built as for a deployment, and libraries as in a new
-/// project.
+/// project. A quick run saves the time of the second profile.
 fn profile(options: &Options, name: &str) -> &'static str {
     match name {
         _ if options.unoptimised => "dev",
-        "service" => "dist",
+        "service" if !options.quick => "dist",
         _ => "release",
     }
 }
@@ -148,7 +157,8 @@ fn profile(options: &Options, name: &str) -> &'static str {
 /// Builds parts, and returns whether all of them compiled.
 fn build(options: &Options, names: &[&str]) -> Result<bool> {
     let mut are_built = true;
-    for names in names.chunk_by(|a, b| profile(options, a) == profile(options, b)) {
+    let kind = |name: &str| (name == EMBEDDED, profile(options, name));
+    for names in names.chunk_by(|a, b| kind(a) == kind(b)) {
         are_built &= build_with(options, profile(options, names[0]), names)?;
     }
     Ok(are_built)
@@ -158,13 +168,18 @@ fn build_with(options: &Options, profile: &str, names: &[&str]) -> Result<bool> 
     let mut cargo = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     // With `--workspace`, the features do not depend on the parts, so no crate is built twice.
     cargo.args(["build", "--workspace", "--keep-going"]);
-    cargo.arg(format!("--manifest-path={WORKSPACE}/Cargo.toml"));
+    cargo.arg("--target-dir").arg(directory().join(".."));
     cargo.args(names.iter().map(|name| format!("--bin={name}*")));
     cargo.arg(format!("--profile={profile}"));
 
     let protoc = env::var_os("PROTOC").unwrap_or_else(|| "protoc".into());
-    if options.rust_protobuf || Command::new(protoc).arg("--version").output().is_err() {
-        cargo.args(["--no-default-features", "--features=raft-rust-protobuf"]);
+    if names == [EMBEDDED] {
+        cargo.arg(format!("--manifest-path={WORKSPACE}/{EMBEDDED}/Cargo.toml"));
+    } else {
+        cargo.arg(format!("--manifest-path={WORKSPACE}/Cargo.toml"));
+        if options.rust_protobuf || Command::new(protoc).arg("--version").output().is_err() {
+            cargo.args(["--no-default-features", "--features=raft-rust-protobuf"]);
+        }
     }
 
     // `cargo run` has set these. Build scripts watch them, and would run again after a plain build.

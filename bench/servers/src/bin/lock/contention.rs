@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use futures::future::OptionFuture;
+use synod_bench::load::{self, CLIENT, P50, P99, SERVERS, Until, percentile_ms};
+use synod_bench::own_cpu;
 use synod_bench::{Metric, Recorder, Result, Turn};
-use synod_bench_servers::load::{self, CLIENT, P50, P99, SERVERS, Until, percentile_ms};
-use synod_bench_servers::own_cpu;
 use tokio::sync::{RwLock, watch};
 use tokio::time::sleep;
 

@@ -4,8 +4,8 @@ use std::time::{Duration, Instant};
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use synod::node::clock::TokioClock;
+use synod_bench::own_cpu;
 use synod_bench::{Bench, Metric, Recorder, Result};
-use synod_bench_servers::own_cpu;
 use synod_lock::{Config, Held, MemoryLocks};
 use tokio::time::sleep;
 

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use synod_bench::load::{self, P99, Pass, Until};
 use synod_bench::{Bench, Metric, Result};
-use synod_bench_servers::load::{self, P99, Pass, Until};
 use synod_bench_servers::postgres::{connect, version};
 use synod_postgres::outbox::{Outbox, SendError};
 use synod_postgres::{Connector, Statements, TestServer};

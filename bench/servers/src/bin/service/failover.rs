@@ -3,9 +3,9 @@
 use std::cell::Cell;
 use std::time::Duration;
 
+use synod_bench::load::{self, Pass, Until};
 use synod_bench::{Bench, Metric, Result, Turn};
 use synod_bench_servers::System::{Keeper, Nwr, Synod, SynodPaxos, SynodZab, ZooKeeper};
-use synod_bench_servers::load::{self, Pass, Until};
 use tokio::time::{sleep, timeout};
 
 use crate::client::{Client, WrongVersion};

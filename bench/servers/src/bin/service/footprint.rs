@@ -2,10 +2,10 @@
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use rustix::process::{Resource, getrlimit};
+use synod_bench::load::{self, Until};
 use synod_bench::{Bench, Metric, Result, Turn};
 use synod_bench_servers::Cluster;
 use synod_bench_servers::System::Synod;
-use synod_bench_servers::load::{self, Until};
 use synod_zookeeper::wire::Request;
 
 use crate::options::Options;

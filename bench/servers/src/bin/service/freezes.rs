@@ -1,8 +1,8 @@
 //! Writes while the nodes save and compare a large typed state.
 
+use synod_bench::load::P50;
 use synod_bench::{Bench, Metric, Result};
 use synod_bench_servers::System::Typed;
-use synod_bench_servers::load::P50;
 
 use crate::options::Options;
 use crate::side::{KEY_BYTES, Side, Work};

@@ -35,7 +35,7 @@ fn main() -> ExitCode {
             exit_code(nwr::serve(id, members, clients, data, listen))
         }
         ["map", name, peers, clients, ref kind @ ..] => {
-            exit_code(map::serve(name, peers, clients, kind))
+            exit_code(serve_map(name, peers, clients, kind))
         }
         ["bare", bytes, address, ref followers @ ..] => {
             exit_code(bare::serve(bytes, address, followers))
@@ -43,6 +43,21 @@ fn main() -> ExitCode {
         [config @ "./zoo.cfg"] => exit_code(serve_keeper(config)),
         _ => synod_bench_servers::main("service", run),
     }
+}
+
+/// Runs a node of the map on tokio's default runtime.
+#[tokio::main]
+async fn serve_map(name: &str, peers: &str, clients: &str, kind: &[&str]) -> Result {
+    let server = synod::Server::named(map::CLUSTER, name).peers(peers);
+    let mut server = server.clients(clients).data("db");
+    if kind == ["tables"] {
+        let tables = synod::tables::Tables::<map::DiskMap>::open("tables")?;
+        return Ok(server.start_durable(tables).await?.stopped().await?);
+    }
+    if kind == ["slow"] {
+        server = server.storage(slow_disk::open("log")?);
+    }
+    Ok(server.start(map::Map::default()).await?.stopped().await?)
 }
 
 /// Runs a node on one thread, as the program `synod-keeper` does.

@@ -3,9 +3,9 @@
 use std::time::{Duration, Instant};
 
 use futures::TryStreamExt as _;
+use synod_bench::load::{self, P99, Until};
 use synod_bench::{Bench, Result, ensure};
 use synod_bench_servers::System::Typed;
-use synod_bench_servers::load::{self, P99, Until};
 
 use crate::client::Client;
 use crate::map::{CLUSTER, Command, Map};

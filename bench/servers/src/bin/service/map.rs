@@ -1,11 +1,11 @@
-//! A service as a user writes it: serde types on `synod::Server`, and tokio's default runtime.
+//! A service as a user writes it: serde types on `synod::Server`.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use synod::tables::{self, OnTables, Schema, Table, Tables, Transaction, View};
-use synod::{Context, Replicated, Server};
+use synod::{Context, Replicated};
 
 pub const CLUSTER: &str = "map";
 
@@ -65,18 +65,4 @@ impl OnTables for DiskMap {
     fn query(view: &View, key: &String) -> Result<Option<Bytes>, tables::Error> {
         PAIRS.get(view, key)
     }
-}
-
-#[tokio::main]
-pub async fn serve(name: &str, peers: &str, clients: &str, kind: &[&str]) -> synod_bench::Result {
-    let server = Server::named(CLUSTER, name).peers(peers);
-    let mut server = server.clients(clients).data("db");
-    if kind == ["tables"] {
-        let tables = Tables::<DiskMap>::open("tables")?;
-        return Ok(server.start_durable(tables).await?.stopped().await?);
-    }
-    if kind == ["slow"] {
-        server = server.storage(crate::slow_disk::open("log")?);
-    }
-    Ok(server.start(Map::default()).await?.stopped().await?)
 }

@@ -1,8 +1,8 @@
 //! Throughput and latency.
 
+use synod_bench::load::{CLIENT, P50, P99, SERVERS};
 use synod_bench::{Bench, Metric, Recorder, Result, Turn};
 use synod_bench_servers::System::*;
-use synod_bench_servers::load::{CLIENT, P50, P99, SERVERS};
 
 use crate::options::Options;
 use crate::side::{KEY_BYTES, Side, VALUE_BYTES, Work, note};

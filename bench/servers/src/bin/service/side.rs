@@ -5,9 +5,10 @@ use std::time::{Duration, Instant};
 
 use bytes::{Buf as _, Bytes};
 use futures::future::try_join_all;
+use synod_bench::Usage;
+use synod_bench::load::{self, Pass, Until};
 use synod_bench::{Result, ensure};
-use synod_bench_servers::load::{self, Pass, Until};
-use synod_bench_servers::{Cluster, System, Usage};
+use synod_bench_servers::{Cluster, System};
 
 use crate::bare;
 use crate::client::{Client, History};

@@ -9,9 +9,9 @@ use futures::future::try_join_all;
 use serde::{Deserialize, Serialize};
 use synod::core::{Chunks, LogIndex, StateMachine, StateMachineError};
 use synod::{ClientBuilder, ReadLevel, Replicated, ServerBuilder};
+use synod_bench::load::{self, Until};
 use synod_bench::{Bench, Metric, Result};
 use synod_bench_servers::in_process;
-use synod_bench_servers::load::{self, Until};
 
 use crate::options::Options;
 

@@ -6,9 +6,9 @@ use futures::TryStreamExt as _;
 use futures::future::try_join;
 use futures::stream::FuturesUnordered;
 use synod::ClientBuilder;
+use synod_bench::load::{P50, P99, percentile_ms};
 use synod_bench::{Bench, Metric, Result, Subject, Turn, ensure};
 use synod_bench_servers::System;
-use synod_bench_servers::load::{P50, P99, percentile_ms};
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 

@@ -15,10 +15,13 @@ pub struct Usage {
     pub resident_mib: f64,
     /// The most resident memory so far.
     pub peak_mib: f64,
+    /// The resident memory without mapped files: the heap and the stacks.
+    pub heap_mib: f64,
 }
 
 impl Usage {
-    pub(crate) fn of(pid: u32) -> Self {
+    /// Reads the figures of a process.
+    pub fn of(pid: u32) -> Self {
         let field = |file: &str, after, position| {
             let text = read_to_string(format!("/proc/{pid}/{file}")).unwrap_or_default();
             let (_, rest) = text.rsplit_once(after).unwrap_or_default();
@@ -44,16 +47,18 @@ impl Usage {
                 .unwrap_or(f64::NAN),
             resident_mib: field("status", "VmRSS:", 0) / 1024.0,
             peak_mib: field("status", "VmHWM:", 0) / 1024.0,
+            heap_mib: field("status", "RssAnon:", 0) / 1024.0,
         }
     }
 
     /// Returns the sums of the counters, and the memory of the larger process.
-    pub(crate) fn and(self, other: Self) -> Self {
+    pub fn and(self, other: Self) -> Self {
         Self {
             cpu_seconds: self.cpu_seconds + other.cpu_seconds,
             switches: self.switches + other.switches,
             resident_mib: self.resident_mib.max(other.resident_mib),
             peak_mib: self.peak_mib.max(other.peak_mib),
+            heap_mib: self.heap_mib.max(other.heap_mib),
         }
     }
 }

@@ -6,9 +6,8 @@ use std::time::{Duration, Instant};
 
 use futures::TryStreamExt as _;
 use futures::stream::FuturesUnordered;
-use synod_bench::{Metric, Result, percentile};
 
-use crate::own_cpu;
+use crate::{Metric, Result, own_cpu, percentile};
 
 /// The median latency.
 pub const P50: Metric = Metric::lower("p50, ms");
