@@ -43,12 +43,11 @@ END
     export "CARGO_TARGET_${host}_RUNNER=$work/if-selected" RUSTDOC=$work/rustdoc
 }
 
-# The stages `tests` and `ignored` in one pass, on the incremental build that a plain `cargo test --workspace` leaves.
+# The stages `tests` and `ignored` in one pass, on the build that a plain `cargo test --workspace` leaves.
 stage_changed_tests() {
     if [[ " ${selected:?is set by \'changed\'} " == *' synod-kv '* ]]; then
         provide_release
     fi
-    unset CARGO_INCREMENTAL CARGO_PROFILE_DEV_DEBUG CARGO_PROFILE_TEST_CODEGEN_UNITS
     stage_build 2>&1 | without_idle_programs
     checked cargo test --workspace --no-fail-fast -- --include-ignored | without_idle_programs
     CARGO_PKG_NAME=synod-hashring "$work/if-selected" python3 hashring/tests/placements.py
