@@ -228,6 +228,7 @@ impl ReplicatedLog for Raft {
         };
         Status {
             uncommitted_bytes,
+            witnessed_bytes: witness::uncovered_bytes(node),
             peers,
             ..node.replica.status(role, node.term.0)
         }

@@ -70,13 +70,7 @@ pub(crate) fn admit_entries(node: &mut Node, entries: &Entries) -> bool {
     // The state is taken to grow by no more than the bytes of its commands.
     let own = replica.pipeline.snapshot().map_or(0, |it| it.size);
     let weight = entries.weight();
-    let is_uncovered = |it: &&(_, usize)| it.0 > replica.pipeline.snapshot_index();
-    let uncovered = node
-        .stretches
-        .iter()
-        .filter(is_uncovered)
-        .map(|it| it.1 as u64);
-    let grown = own.saturating_add(uncovered.sum());
+    let grown = own.saturating_add(uncovered_bytes(node));
     // The spare bytes are for chunks that the measurement lacks.
     let spare = (node.offered_bytes / 8).min(replica.limits.uncommitted_bytes as u64);
     let next = grown.max(node.offered_bytes.saturating_add(spare));
@@ -92,6 +86,13 @@ pub(crate) fn admit_entries(node: &mut Node, entries: &Entries) -> bool {
         node.stretches.retain(|it| it.0 >= replica.log.base().index);
     }
     true
+}
+
+/// Returns the bytes of the entries that the stored copy does not cover.
+pub(crate) fn uncovered_bytes(node: &Node) -> u64 {
+    let snapshot = node.replica.pipeline.snapshot_index();
+    let uncovered = node.stretches.iter().filter(|(last, _)| *last > snapshot);
+    uncovered.map(|(_, bytes)| *bytes as u64).sum()
 }
 
 /// Takes note of the size of a snapshot, and returns whether the rest of it has room.

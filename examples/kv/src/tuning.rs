@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use clap::{Args, value_parser};
 use synod::{Protocol, ServerBuilder};
-use synod_core::replicated_log::LogLimits;
 
 /// The greatest value of an option in milliseconds: a day.
 pub(crate) const MOST_MILLIS: u64 = 86_400_000;
@@ -62,12 +61,6 @@ impl Tuning {
     /// Applies the options. Followers forward no commands: clients find the leader themselves, and the outcome of a
     /// command that is forwarded to a failing leader would be unknown for longer than necessary.
     pub(crate) fn apply(self, server: ServerBuilder) -> ServerBuilder {
-        // A quarter of the default, so that the memory of a node follows its data. A follower that
-        // lags further gets entries from the disk.
-        let limits = || LogLimits {
-            log_bytes: 16 << 20,
-            ..LogLimits::default()
-        };
         let millis = |ms: Option<u64>| ms.map(Duration::from_millis);
         let lease = millis(self.lease_ms).zip(millis(self.max_drift_ms));
         server
@@ -79,8 +72,7 @@ impl Tuning {
                 if let Some(bytes_per_second) = self.snapshot_bandwidth {
                     raft = raft.snapshot_bandwidth(bytes_per_second);
                 }
-                raft.limits(limits())
-                    .forward_proposals(false)
+                raft.forward_proposals(false)
                     .priority(self.priority)
                     .serve_snapshots(self.serve_snapshots)
             })
@@ -88,11 +80,8 @@ impl Tuning {
                 if let Some((duration, max_drift)) = lease {
                     paxos = paxos.leader_lease(duration, max_drift);
                 }
-                paxos
-                    .limits(limits())
-                    .forward_proposals(false)
-                    .priority(self.priority)
+                paxos.forward_proposals(false).priority(self.priority)
             })
-            .zab(move |zab| zab.limits(limits()).forward_proposals(false))
+            .zab(move |zab| zab.forward_proposals(false))
     }
 }

@@ -1,7 +1,7 @@
 //! Witnesses: two full voters, and node 3 without a state machine.
 
 use synod_core::replicated_log::{
-    LogEvent, LogLimits, Retention, StorageLimit, TransferPhase, TransferWatch,
+    Entry, LogEvent, LogLimits, Retention, StorageLimit, TransferPhase, TransferWatch,
 };
 use synod_core::{Change, LogIndex, ReadLevel, Refusal, ReplicatedLog, Role};
 use synod_raft::{Config, ConfigBuilder, Content};
@@ -44,6 +44,25 @@ fn a_witness_serves_no_application_and_is_not_a_successor() {
     let rejected = cluster.transfer(1, 3).unwrap_err();
     assert_eq!(rejected.refusal.to_string(), "n3 is a witness");
     assert!(witness(Config::builder(n(1))).priority(1).build().is_err());
+}
+
+#[test]
+fn a_witness_reports_the_entries_since_its_copy_also_if_they_have_left_memory() {
+    let mut cluster = witnessed();
+    let limits = LogLimits {
+        log_bytes: 1,
+        ..LogLimits::default()
+    };
+    cluster.restart_with(3, move |builder| witness(builder).limits(limits.clone()));
+    cluster.settle();
+    let before = cluster.status(3).witnessed_bytes;
+    cluster.propose(1, "b").unwrap();
+    cluster.run(ms(800));
+
+    let status = cluster.status(3);
+    assert_eq!(status.log_bytes, 0);
+    assert_eq!(status.witnessed_bytes, before + 1 + Entry::OVERHEAD as u64);
+    assert_eq!(cluster.status(2).witnessed_bytes, 0);
 }
 
 #[test]

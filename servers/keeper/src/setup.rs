@@ -188,8 +188,6 @@ pub(crate) fn tune(builder: ServerBuilder, config: &Config) -> ServerBuilder {
     let limits = LogLimits {
         command_bytes,
         uncommitted_bytes: queue_bytes,
-        // The tree needs the memory more than a slow follower does.
-        log_bytes: 16 << 20,
         // Only a start reads so far ahead of the tree, and must fit the memory of a run.
         unapplied_bytes: 2 << 20,
         ..LogLimits::default()

@@ -30,7 +30,7 @@ pub struct LogLimits {
     /// 32 MiB.
     pub unapplied_bytes: usize,
     /// The most durable entries that are kept in memory, in bytes. Older entries are loaded from
-    /// storage when they are needed. Default: 64 MiB.
+    /// storage when they are needed. Default: 16 MiB.
     pub log_bytes: usize,
     /// The number of entries before a snapshot that stay in the log, so that a follower which is
     /// slightly behind needs no snapshot. Default: 10,000. A driver may keep fewer to save space on
@@ -55,7 +55,7 @@ impl Default for LogLimits {
             in_flight_bytes: 8 << 20,
             uncommitted_bytes: 64 << 20,
             unapplied_bytes: 32 << 20,
-            log_bytes: 64 << 20,
+            log_bytes: 16 << 20,
             retained_entries: 10_000,
             pending_reads: 10_000,
             snapshot_chunk_bytes: 1 << 20,

@@ -99,6 +99,8 @@ pub struct Status {
     pub log_bytes: usize,
     /// Entries that are proposed and not committed, in bytes; 0 unless this node leads.
     pub uncommitted_bytes: usize,
+    /// Entries since the snapshot of a witness, in bytes; 0 unless this node is one.
+    pub witnessed_bytes: u64,
     /// The other nodes, as seen by this leader; empty unless this node leads.
     pub peers: Vec<PeerStatus>,
     /// The voters.

@@ -171,7 +171,7 @@ impl<L: ReplicatedLog> Service<'_, L> {
         let staged = self.snapshots.progress().or(compacted);
         let uncommitted = || match log.status() {
             // A witness delivers no entries, but keeps room for them in its next copy.
-            status if status.role == Role::Witness => status.log_bytes as u64,
+            status if status.role == Role::Witness => status.witnessed_bytes,
             status => status.uncommitted_bytes as u64,
         };
         let mut limit = self.budget.review(now, space, staged, uncommitted);

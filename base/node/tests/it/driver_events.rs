@@ -114,6 +114,7 @@ impl ReplicatedLog for Scripted {
             snapshot: LogIndex::START,
             log_bytes: 0,
             uncommitted_bytes: 0,
+            witnessed_bytes: 0,
             peers: Vec::new(),
             voters: vec![NodeId(1)],
             learners: Vec::new(),

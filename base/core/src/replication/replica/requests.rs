@@ -287,6 +287,7 @@ impl<C: Members, M, D, N, L: LocalLog> Replica<C, M, D, N, L> {
             snapshot: self.pipeline.snapshot_index(),
             log_bytes: self.log.bytes(),
             uncommitted_bytes: 0,
+            witnessed_bytes: 0,
             peers: Vec::<PeerStatus>::new(),
             voters: self.configs.current().voters().to_vec(),
             learners: self.configs.current().learners().to_vec(),
