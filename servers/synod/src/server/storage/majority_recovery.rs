@@ -30,7 +30,7 @@ use crate::failure::FailureKind;
 use crate::files::{DataDirectory, OWN_STORAGE};
 use crate::recovery_order::{BACKUP, Order, Step};
 use crate::runtime::lock;
-use crate::server::protocol::{ProtocolConfig, examine};
+use crate::server::protocol::{ProtocolConfig, examine, explain};
 use crate::server::reporter::event::Event;
 use crate::server::settings::Settings;
 use crate::system::for_owner_of;
@@ -119,7 +119,8 @@ fn replace_log(
         return Ok(old);
     }
 
-    let (file, stored) = (data.join(BACKUP), examine(settings.protocol, &old)?);
+    let file = data.join(BACKUP);
+    let stored = examine(settings.protocol, &old).map_err(|why| explain(&why))?;
     let has_own_storage = data.has(OWN_STORAGE)?;
     let check = || {
         has_own_storage
