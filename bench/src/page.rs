@@ -6,7 +6,7 @@ use maud::{DOCTYPE, Html, html};
 
 use crate::data::{Part, Report, Table, write_file};
 use crate::statistics::{Verdict, distinct};
-use crate::text::Grid;
+use crate::text::{Grid, number};
 use crate::{Result, Subject, plot};
 
 /// Writes the page beside the JSON file of a report, and prints both paths.
@@ -39,6 +39,7 @@ fn page(report: &Report) -> Result<Html> {
                 h2 id=(part.name) { (part.name) }
                 @if !part.tables.is_empty() { p { (part.conditions) ", commit " (part.conditions.commit) } }
                 @for warning in part.warnings() { p.warning { (warning) } }
+                (losses(part))
                 @for table in &part.tables { (section(table)?) }
             }
         }
@@ -72,6 +73,29 @@ fn overview(part: &Part) -> Html {
             small { (ours) }
             @if !baselines.is_empty() { small { "Not counted, as baselines: " (baselines.join(", ")) } }
             @for warning in part.warnings() { small { (warning) } }
+        }
+    }
+}
+
+/// Lists each row in which the median of a peer is better, the worst first.
+fn losses(part: &Part) -> Html {
+    let mut losses = Vec::new();
+    for table in &part.tables {
+        for peer in table.rivals() {
+            let lost = table.ratios(peer).filter(|(_, ratio)| ratio.median < 1.0);
+            losses.extend(lost.map(|(row, ratio)| (ratio.median, &table.title, row, peer)));
+        }
+    }
+    losses.sort_by(|one, other| one.0.total_cmp(&other.0));
+
+    html! {
+        @if !losses.is_empty() {
+            details.losses open[losses.len() <= 10] {
+                summary { "The rows in which a peer is better: " (losses.len()) }
+                ul { @for (ratio, title, row, peer) in losses {
+                    li { (title) ", " (row.case) ": " (row.subject.name) " is " (number(ratio)) " × " (peer) }
+                } }
+            }
         }
     }
 }

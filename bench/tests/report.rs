@@ -114,6 +114,8 @@ fn opens(program: OsString) {
         ("svg text", "p99"),
         ("svg text", "ms since the fault"),
         ("nav", "1 behind"),
+        (".losses summary", "a peer is better: 1"),
+        (".losses li", "loss: synod is 0.250 × peer"),
         (".warning", "etcd: install it"),
     ] {
         browser.wait_for_text(selector, text);

@@ -11,6 +11,9 @@ use serde::{Deserialize, Serialize};
 use synod_bench::load::{self, Pass, Until};
 use synod_bench::{Result, ensure};
 
+/// The time in which a cluster must have a leader.
+pub const START: Duration = Duration::from_secs(60);
+
 /// With their values, these keys are about 1 MB.
 const KEYS: usize = 10_000;
 const VALUE_BYTES: usize = 100;

@@ -134,6 +134,7 @@ pub mod results {
     page! { build, "bench/results/build.md" }
     page! { commit, "bench/results/commit.md" }
     page! { consensus, "bench/results/consensus.md" }
+    page! { embedded, "bench/results/embedded.md" }
     page! { exploration, "bench/results/exploration.md" }
     page! { gossip, "bench/results/gossip.md" }
     page! { keeper, "bench/results/keeper.md" }

@@ -1,9 +1,9 @@
 //! A node of hiqlite, for the program `embedded`. The kinds are `memory` and `sqlite`.
 
 use clap::Parser as _;
-use hiqlite::{CacheVariants, Client, LogSync, Node, NodeConfig, Param};
+use hiqlite::{CacheVariants, Client, LogSync, Node, NodeConfig, Param, Row};
 use synod_bench::Result;
-use synod_bench_embedded::{Level, Place, Store, serve};
+use synod_bench_embedded::{Level, Place, START, Store, serve};
 
 const CREATE: &str = "CREATE TABLE IF NOT EXISTS pairs (key TEXT PRIMARY KEY, value BLOB)";
 const PUT: &str = "INSERT OR REPLACE INTO pairs VALUES ($1, $2)";
@@ -29,13 +29,17 @@ async fn main() -> Result {
         wal_sync: LogSync::Immediate,
         ..NodeConfig::default()
     };
-    let client = hiqlite::start_node_with_cache::<Pairs>(config).await?;
-    if place.kind == "memory" {
-        return serve(InMemory(client)).await;
+    let start = async {
+        let client = hiqlite::start_node_with_cache::<Pairs>(config).await?;
+        client.wait_until_healthy_db().await;
+        client.execute(CREATE, Vec::new()).await?;
+        Result::Ok(client)
+    };
+    let client = tokio::time::timeout(START, start).await??;
+    match place.kind.as_str() {
+        "memory" => serve(InMemory(client)).await,
+        _ => serve(InSqlite(client)).await,
     }
-    client.wait_until_healthy_db().await;
-    client.execute(CREATE, Vec::new()).await?;
-    serve(InSqlite(client)).await
 }
 
 #[derive(Debug)]
@@ -87,10 +91,18 @@ impl Store for InSqlite {
 
     async fn get(&self, key: String, level: Level) -> Result<Option<impl AsRef<[u8]>>> {
         let key = vec![Param::from(key)];
-        let mut rows = match level {
-            Level::Local => self.0.query_raw(GET, key).await?,
-            Level::Linearizable | Level::Lease => self.0.query_consistent(GET, key).await?,
+        let mut rows: Vec<Value> = match level {
+            Level::Local => self.0.query_map(GET, key).await?,
+            Level::Linearizable | Level::Lease => self.0.query_consistent_map(GET, key).await?,
         };
-        Ok(rows.first_mut().map(|row| row.get::<Vec<u8>>("value")))
+        Ok(rows.pop().map(|Value(bytes)| bytes))
+    }
+}
+
+struct Value(Vec<u8>);
+
+impl From<&mut Row<'_>> for Value {
+    fn from(row: &mut Row<'_>) -> Self {
+        Self(row.get("value"))
     }
 }

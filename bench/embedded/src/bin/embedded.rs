@@ -3,23 +3,32 @@
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpListener;
 use std::process::{Child, ChildStdout, Command, ExitCode, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
+use signal_hook::consts::{SIGINT, SIGTERM};
 use synod_bench::load::P99;
 use synod_bench::{Bench, Metric, NoOptions, Recorder, Result, Usage, directory, ensure};
-use synod_bench_embedded::{Level, Reply, Request};
+use synod_bench_embedded::{Level, Reply, Request, START};
 use tempfile::TempDir;
 
 const WRITES: Metric = Metric::higher("writes/s");
 const READS: Metric = Metric::higher("reads/s");
 const HEAP: Metric = Metric::lower("heap, MiB");
 
+static IS_INTERRUPTED: LazyLock<Arc<AtomicBool>> = LazyLock::new(Arc::default);
+
 fn main() -> ExitCode {
     synod_bench::main("embedded", |bench, NoOptions {}| run(bench))
 }
 
 fn run(bench: &Bench) -> Result {
+    // These also end the nodes. This process then fails, and removes their data.
+    for signal in [SIGINT, SIGTERM] {
+        signal_hook::flag::register(signal, Arc::clone(&IS_INTERRUPTED))?;
+    }
     let time = Duration::from_millis(bench.pick(1000, 300));
     let passes = bench.passes(5, 2);
     let writes = |id, title, clusters: &mut [Cluster]| {
@@ -53,7 +62,8 @@ fn run(bench: &Bench) -> Result {
 
     let table = bench.table("reads", "Reads of a map in memory");
     reads(&table, "local", Level::Local, &mut in_memory)?;
-    let [synod, _] = in_memory;
+    let [synod, hiqlite] = in_memory;
+    drop(hiqlite);
     reads(&table, "linearizable", Level::Linearizable, &mut [synod])?;
     let with_lease = Cluster::start("synod", "lease")?;
     reads(&table, "lease", Level::Lease, &mut [with_lease])?;
@@ -120,7 +130,7 @@ impl Cluster {
             _data: data,
         };
 
-        let end = Instant::now() + Duration::from_secs(60);
+        let end = Instant::now() + START;
         while !cluster.nodes[cluster.leader].ask(Request::Role)?.leads {
             ensure!(Instant::now() < end, "{name} has elected no leader");
             cluster.leader = (cluster.leader + 1) % 3;
@@ -162,6 +172,7 @@ impl Node {
         writeln!(input, "{}", serde_json::to_string(&request)?)?;
         let mut line = String::new();
         let has_answered = self.replies.read_line(&mut line)? > 0;
+        ensure!(!IS_INTERRUPTED.load(Relaxed), "interrupted");
         ensure!(has_answered, "a node has ended at {request:?}");
         Ok(serde_json::from_str(&line)?)
     }
