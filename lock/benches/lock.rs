@@ -1,5 +1,5 @@
 //! Acquisitions with their releases, through guards, client and server, on a store in memory. Then
-//! the same in the state machine of a replica, on a crowded lock.
+//! the same in the state machine of a replica, on small and on crowded locks.
 
 #[path = "../../dev/testkit/bench_suite/mod.rs"]
 mod suite;
@@ -53,9 +53,9 @@ fn main() {
         });
     }
     for mode in [Mode::Exclusive, Mode::Shared, Mode::Permit(500)] {
-        for crowd in [1000, 10_000] {
+        for crowd in [1, 16, 1000, 10_000] {
             suite.case(format!("replica/{mode:?}/{crowd} leases"), 1, || {
-                cycle(mode, scaled(crowd))
+                cycle(mode, scaled(crowd).max(1))
             });
         }
     }

@@ -1,5 +1,6 @@
 //! The rules of a lock, as plain values. They run in a replicated log, in memory, or between a read and a conditional write.
 
+mod index;
 pub(crate) mod lease;
 mod leases;
 mod state;

@@ -1,101 +1,34 @@
-//! The leases of one lock, with the indexes that spare a request a pass over them.
+//! The leases of one lock, and the questions that the rules ask about them.
 
 use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::hash::{Hash, Hasher};
 use core::ops::RangeInclusive;
-use core::{fmt, ops};
+use core::{fmt, mem, ops};
 
 use bytes::{Bytes, BytesMut};
-use synod_core::machine::mix;
 use synod_core::{Decode, DecodeError, Encode, Instant};
 
+use super::index::{Crowd, Index, Place, step};
 use super::lease::Lease;
 use crate::fence::Token;
-use crate::protocol::{LeaseState, Owner};
-use crate::request::Mode;
+use crate::protocol::Owner;
 
-/// The number of a lease, which grows in the order of arrival. It differs between replicas, so only
-/// its order may affect a result.
-pub(super) type Place = u64;
+/// The most leases for which a pass over a list is cheaper than the upkeep of the indexes.
+pub(super) const FEW: usize = 32;
 
 /// The leases of a lock in the order of arrival. Only they are stored and compared.
+///
+/// A replica that has loaded a snapshot may have a list where another has a crowd. The answers must
+/// be the same, which `each_decision_and_each_byte_is_that_of_a_scan` checks.
 #[derive(Clone, Default)]
 pub(crate) struct Leases {
-    /// Most locks have one lease. The boxes keep their node small, and so does one tree for all indexes.
-    all: BTreeMap<Place, Box<Lease>>,
-    keys: BTreeSet<(Index, u64, Place)>,
-    counts: [u32; Index::Broken as usize + 1],
+    /// The leases, unless there is a crowd. Their places are their positions.
+    list: Vec<Lease>,
+    /// The leases, once there have been more than [`FEW`].
+    crowd: Option<Box<Crowd>>,
     /// No lease ends later than its length after this time.
     latest_start: Instant,
-}
-
-/// A selection of the leases, in the order of a number and then of their arrival.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Index {
-    /// The leases that occupy the lock, by their end.
-    HolderEnd,
-    /// The other leases, by their end.
-    OtherEnd,
-    /// The waiters, all at 0.
-    Waiter,
-    /// The readers that occupy the lock. Those that a writer would recall are at [`Self::RECALLABLE`].
-    Reader,
-    /// The permits that occupy the lock, by their limit.
-    Permit,
-    /// The holders, by their token.
-    Token,
-    /// All leases, by a hash of their owner.
-    Owner,
-    /// All leases, by their version.
-    Version,
-    /// The broken leases whose owners were not woken yet, all at 0.
-    Broken,
-}
-
-impl Index {
-    pub(super) const RECALLABLE: u64 = 1;
-}
-
-type Keys = [Option<(Index, u64)>; 5];
-
-fn keys(lease: &Lease) -> Keys {
-    let end = if lease.occupies() {
-        Index::HolderEnd
-    } else {
-        Index::OtherEnd
-    };
-    let role = match (&lease.state, lease.mode) {
-        (LeaseState::Waiting, _) => Some((Index::Waiter, 0)),
-        (LeaseState::Broken(_), _) => (!lease.is_woken).then_some((Index::Broken, 0)),
-        (LeaseState::Holding(_), Mode::ReadLease) if !lease.is_woken => {
-            Some((Index::Reader, Index::RECALLABLE))
-        }
-        (_, Mode::Shared | Mode::ReadLease) => Some((Index::Reader, 0)),
-        (_, Mode::Permit(limit)) => Some((Index::Permit, limit.into())),
-        (_, Mode::Exclusive) => None,
-    };
-    [
-        Some((end, lease.expires.as_nanos())),
-        role,
-        lease.token().map(|token| (Index::Token, token.0)),
-        Some((Index::Owner, hash(lease.owner))),
-        Some((Index::Version, lease.version)),
-    ]
-}
-
-fn hash(
-    Owner {
-        client,
-        claim,
-        serial,
-    }: Owner,
-) -> u64 {
-    mix(
-        mix((client.0 >> 64) as u64 ^ client.0 as u64, claim.0),
-        serial,
-    )
 }
 
 fn start(lease: &Lease) -> Instant {
@@ -103,53 +36,117 @@ fn start(lease: &Lease) -> Instant {
 }
 
 impl Leases {
+    fn new(list: Vec<Lease>) -> Self {
+        let mut leases = Self {
+            latest_start: list.iter().map(start).max().unwrap_or_default(),
+            list,
+            crowd: None,
+        };
+        leases.index_above(FEW);
+        leases
+    }
+
+    /// Turns a list of more than `len` leases into a crowd.
+    pub(super) fn index_above(&mut self, len: usize) {
+        if self.list.len() > len {
+            self.crowd = Some(Box::new(Crowd::new(mem::take(&mut self.list))));
+        }
+    }
+
     pub(crate) fn len(&self) -> usize {
-        self.all.len()
+        let crowd = self.crowd.as_ref();
+        crowd.map_or(self.list.len(), |crowd| crowd.all.len())
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Lease> {
-        self.all.values().map(|lease| &**lease).inspect(|_| step())
+        let crowd = self.crowd.iter().flat_map(|crowd| crowd.all.values());
+        let all = self.list.iter().chain(crowd.map(|lease| &**lease));
+        all.inspect(|_| step())
     }
 
     pub(crate) fn has_token(&self, token: Token) -> bool {
-        self.find(Index::Token, token.0).next().is_some()
+        let mut found = false;
+        self.visit(Index::Token, token.0..=token.0, |_| found = true);
+        found
     }
 
-    /// Returns the leases of an owner. Only a record that another program has written has several.
-    pub(super) fn of(&self, owner: Owner) -> impl Iterator<Item = Place> {
-        let similar = self.find(Index::Owner, hash(owner));
-        similar.filter(move |place| self[*place].owner == owner)
+    /// Returns the first lease of an owner that is `wanted`. Only a record that another program has
+    /// written has several leases of one owner.
+    pub(super) fn of(&self, owner: Owner, wanted: impl Fn(&Lease) -> bool) -> Option<Place> {
+        let is_own = |lease: &Lease| lease.owner == owner && wanted(lease);
+        match &self.crowd {
+            Some(crowd) => crowd.similar(owner).find(|place| is_own(&self[*place])),
+            None => self.list.iter().position(is_own).map(|at| at as Place),
+        }
     }
 
-    pub(super) const fn count(&self, index: Index) -> usize {
-        self.counts[index as usize] as usize
+    /// Calls `each` for the leases that an index selects from the list, in the order of arrival.
+    /// This and its callers are inlined, so that the loop tests only for one index.
+    #[inline(always)]
+    fn scan(&self, index: Index, mut each: impl FnMut(u64, Place)) {
+        for (place, lease) in (0..).zip(&self.list) {
+            step();
+            if let Some(number) = index.number(lease) {
+                each(number, place);
+            }
+        }
     }
 
+    #[inline(always)]
+    pub(super) fn count(&self, index: Index) -> usize {
+        let mut count = self.crowd.as_ref().map_or(0, |crowd| crowd.count(index));
+        self.scan(index, |_, _| count += 1);
+        count
+    }
+
+    #[inline(always)]
     pub(super) fn first(&self, index: Index) -> Option<(u64, Place)> {
-        self.range(index, 0..=u64::MAX).next()
+        let mut first = self.crowd.as_ref().and_then(|crowd| crowd.first(index));
+        self.scan(index, |number, place| {
+            if first.is_none_or(|(least, _)| number < least) {
+                first = Some((number, place));
+            }
+        });
+        first
     }
 
-    pub(super) fn find(&self, index: Index, number: u64) -> impl Iterator<Item = Place> {
-        self.range(index, number..=number).map(|(_, place)| place)
+    /// Returns the earliest end of a lease, and a lease that ends then.
+    pub(super) fn next_to_end(&self) -> Option<(Instant, Place)> {
+        let Some(crowd) = &self.crowd else {
+            let ends = self.list.iter().map(|lease| lease.expires);
+            return ends.zip(0..).min_by_key(|(end, _)| *end);
+        };
+        let first = [Index::HolderEnd, Index::OtherEnd].map(|index| crowd.first(index));
+        let (nanos, place) = first.into_iter().flatten().min()?;
+        Some((Instant::from_nanos(nanos), place))
     }
 
-    pub(super) fn range(
+    /// Calls `each` for the leases with these numbers. The order must not affect a result.
+    #[inline(always)]
+    pub(super) fn visit(
         &self,
         index: Index,
         numbers: RangeInclusive<u64>,
-    ) -> impl Iterator<Item = (u64, Place)> {
-        let (least, most) = numbers.into_inner();
-        let mut keys = (self.count(index) > 0).then(|| self.keys.range((index, least, 0)..));
-        core::iter::from_fn(move || {
-            step();
-            let &(found, number, place) = keys.as_mut()?.next()?;
-            (found == index && number <= most).then_some((number, place))
-        })
+        mut each: impl FnMut(Place),
+    ) {
+        match &self.crowd {
+            Some(crowd) => crowd
+                .range(index, numbers)
+                .for_each(|(_, place)| each(place)),
+            None => self.scan(index, |number, place| {
+                if numbers.contains(&number) {
+                    each(place);
+                }
+            }),
+        }
     }
 
     pub(super) fn waiter_before(&self, place: Place) -> Option<Place> {
-        let &(index, _, before) = self.keys.range(..(Index::Waiter, 0, place)).next_back()?;
-        (index == Index::Waiter).then_some(before)
+        let Some(crowd) = &self.crowd else {
+            let ahead = &self.list[..place.min(self.list.len() as Place) as usize];
+            return ahead.iter().rposition(Lease::waits).map(|at| at as Place);
+        };
+        crowd.waiter_before(place)
     }
 
     /// Returns `false` only if no lease ends later than its length after `now`.
@@ -158,86 +155,52 @@ impl Leases {
     }
 
     pub(super) fn push(&mut self, lease: Lease) {
-        let place = self.all.last_key_value().map_or(0, |(last, _)| last + 1);
         self.latest_start = self.latest_start.max(start(&lease));
-        self.reindex(place, Keys::default(), keys(&lease));
-        self.all.insert(place, Box::new(lease));
+        match &mut self.crowd {
+            Some(crowd) => crowd.push(lease),
+            None => self.list.push(lease),
+        }
+        self.index_above(FEW);
     }
 
     pub(super) fn update(&mut self, place: Place, change: impl FnOnce(&mut Lease)) {
-        let lease = self.all.get_mut(&place).expect("a place has a lease");
-        let before = keys(lease);
-        change(lease);
-        let after = keys(lease);
-        self.latest_start = self.latest_start.max(start(lease));
-        self.reindex(place, before, after);
+        let change = |lease: &mut Lease| {
+            change(lease);
+            self.latest_start = self.latest_start.max(start(lease));
+        };
+        match &mut self.crowd {
+            Some(crowd) => crowd.update(place, change),
+            None => change(&mut self.list[place as usize]),
+        }
     }
 
     pub(super) fn remove(&mut self, place: Place) {
-        let lease = self.all.remove(&place).expect("a place has a lease");
-        if self.all.is_empty() {
-            *self = Self::default();
-        } else {
-            self.reindex(place, keys(&lease), Keys::default());
+        match &mut self.crowd {
+            Some(crowd) => crowd.remove(place),
+            None => drop(self.list.remove(place as usize)),
         }
+        self.crowd.take_if(|crowd| crowd.all.is_empty());
     }
 
     /// Changes all leases, and keeps those for which `keep` returns `true`.
-    pub(crate) fn rebuild(&mut self, mut keep: impl FnMut(&mut Lease) -> bool) {
-        self.all.retain(|_, lease| keep(lease));
-        *self = Self::indexed(core::mem::take(&mut self.all));
-    }
-
-    fn indexed(all: BTreeMap<Place, Box<Lease>>) -> Self {
-        let mut leases = Self::default();
-        let mut list = Vec::with_capacity(all.len() * Keys::default().len());
-        for (place, lease) in &all {
-            step();
-            leases.latest_start = leases.latest_start.max(start(lease));
-            for (index, number) in keys(lease).into_iter().flatten() {
-                leases.counts[index as usize] += 1;
-                list.push((index, number, *place));
-            }
+    pub(crate) fn rebuild(&mut self, keep: impl FnMut(&mut Lease) -> bool) {
+        let mut list = mem::take(&mut self.list);
+        if let Some(crowd) = self.crowd.take() {
+            list.extend(crowd.all.into_values().map(|lease| *lease));
         }
-        (leases.all, leases.keys) = (all, BTreeSet::from_iter(list));
-        leases
+        list.retain_mut(keep);
+        *self = Self::new(list);
     }
-
-    fn reindex(&mut self, place: Place, before: Keys, after: Keys) {
-        step();
-        for (old, new) in before
-            .into_iter()
-            .zip(after)
-            .filter(|(old, new)| old != new)
-        {
-            if let Some((index, number)) = old {
-                self.keys.remove(&(index, number, place));
-                self.counts[index as usize] -= 1;
-            }
-            if let Some((index, number)) = new {
-                self.keys.insert((index, number, place));
-                self.counts[index as usize] += 1;
-            }
-        }
-    }
-}
-
-#[cfg(test)]
-std::thread_local! {
-    /// The number of leases and keys that this thread has visited.
-    pub(super) static STEPS: core::cell::Cell<u64> = const { core::cell::Cell::new(0) };
-}
-
-fn step() {
-    #[cfg(test)]
-    STEPS.set(STEPS.get() + 1);
 }
 
 impl ops::Index<Place> for Leases {
     type Output = Lease;
 
     fn index(&self, place: Place) -> &Lease {
-        &self.all[&place]
+        match &self.crowd {
+            Some(crowd) => &crowd.all[&place],
+            None => &self.list[place as usize],
+        }
     }
 }
 
@@ -272,7 +235,6 @@ impl Encode for Leases {
 
 impl Decode for Leases {
     fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
-        let leases = Vec::<Lease>::decode(input)?.into_iter().map(Box::new);
-        Ok(Self::indexed((0..).zip(leases).collect()))
+        Vec::decode(input).map(Self::new)
     }
 }

@@ -5,8 +5,9 @@ use core::time::Duration;
 
 use synod_core::Instant;
 
+use super::index::{Index, Place};
 use super::lease::{Lease, Moment};
-use super::leases::{Index, Leases, Place};
+use super::leases::Leases;
 use crate::fence::Token;
 use crate::protocol::{
     LeaseInfo, LeaseState, Notice, Operation, Outcome, Owner, Request, Terms, WAITER_TTL, Waiting,
@@ -39,7 +40,7 @@ impl LockState {
     pub fn apply(&mut self, now: Instant, version: u64, request: &Request) -> Applied {
         self.remove_expired(now);
         let at = Moment { now, version };
-        let own = self.leases.of(request.owner).next();
+        let own = self.leases.of(request.owner, |_| true);
         let outcome = match (&request.operation, own) {
             (Operation::Inspect, _) => Outcome::Leases(self.inspect(now)),
             (Operation::Acquire(terms), None) => self.arrive(at, request.owner, terms),
@@ -85,9 +86,7 @@ impl LockState {
         let Applied { outcome, mut wake } = self.apply(now, version, request);
         let mut handover = None;
         if let Operation::Acquire(terms) = &request.operation {
-            let waits = |own: &Place| self.leases[*own].waits();
-            let own = self.leases.of(request.owner).find(waits);
-            if let Some(own) = own {
+            if let Some(own) = self.leases.of(request.owner, Lease::waits) {
                 // `apply` cuts a longer time to `WAITER_TTL`, so that value means "unknown".
                 let mark = Duration::from_nanos((terms.ttl == WAITER_TTL).into());
                 self.leases
@@ -125,7 +124,7 @@ impl LockState {
     /// Returns the end of the next lease, or `None` if there is none.
     #[must_use]
     pub fn next_expiry(&self) -> Option<Instant> {
-        self.next_to_end().map(|(at, _)| at)
+        self.leases.next_to_end().map(|(at, _)| at)
     }
 
     /// Returns the leases that last beyond `now`.
@@ -137,25 +136,23 @@ impl LockState {
 
     /// Lets the leases that were extended after the version `after` count from `now`. Returns the latest of their versions.
     pub(super) fn restart(&mut self, after: u64, now: Instant) -> Option<u64> {
-        let later = after.checked_add(1)?..=u64::MAX;
-        let later = Vec::from_iter(self.leases.range(Index::Version, later));
-        for (_, place) in &later {
-            self.leases.update(*place, |lease| {
+        let versions = after.checked_add(1)?..=u64::MAX;
+        let mut later = Vec::new();
+        self.leases
+            .visit(Index::Version, versions, |place| later.push(place));
+        let mut latest = None;
+        for place in later {
+            self.leases.update(place, |lease| {
                 let limit = if lease.waits() {
                     WAITER_TTL
                 } else {
                     Duration::MAX
                 };
                 lease.expires = now + lease.length.min(limit);
+                latest = latest.max(Some(lease.version));
             });
         }
-        later.last().map(|(version, _)| *version)
-    }
-
-    fn next_to_end(&self) -> Option<(Instant, Place)> {
-        let first = [Index::HolderEnd, Index::OtherEnd].map(|index| self.leases.first(index));
-        let (nanos, place) = first.into_iter().flatten().min()?;
-        Some((Instant::from_nanos(nanos), place))
+        latest
     }
 
     fn remove_expired(&mut self, now: Instant) {
@@ -166,7 +163,7 @@ impl LockState {
                 true
             });
         }
-        while let Some((_, place)) = self.next_to_end().filter(|(at, _)| *at <= now) {
+        while let Some((_, place)) = self.leases.next_to_end().filter(|(at, _)| *at <= now) {
             self.leases.remove(place);
         }
     }
@@ -278,9 +275,12 @@ impl LockState {
         let next = self.next_holder();
         let mut news = Vec::from_iter(next.filter(|next| !self.leases[*next].is_woken));
         if next.is_none() && (is_awaited || self.leases.count(Index::Waiter) > 0) {
-            news.extend(self.leases.find(Index::Reader, Index::RECALLABLE));
+            let recallable = Index::RECALLABLE..=Index::RECALLABLE;
+            self.leases
+                .visit(Index::Reader, recallable, |place| news.push(place));
         }
-        news.extend(self.leases.find(Index::Broken, 0));
+        self.leases
+            .visit(Index::Broken, 0..=0, |place| news.push(place));
         news.sort_unstable();
         let mark = |place| {
             self.leases.update(place, |lease| lease.is_woken = true);

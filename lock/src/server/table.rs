@@ -67,7 +67,7 @@ impl LockTable {
 
     pub(crate) fn has_lease(&self, name: &str, owner: Owner) -> bool {
         self.lock(name)
-            .is_some_and(|lock| lock.leases.of(owner).next().is_some())
+            .is_some_and(|lock| lock.leases.of(owner, |_| true).is_some())
     }
 
     /// Calls [`LockState::restart`].
@@ -97,15 +97,18 @@ impl LockTable {
 
     fn change<T>(&mut self, name: &Arc<str>, change: impl FnOnce(&mut LockState) -> T) -> T {
         let lock = self.locks.entry(name.clone()).or_default();
-        if let Some(at) = lock.next_expiry() {
-            self.expiries.remove(&(at, name.clone()));
-        }
+        let before = lock.next_expiry();
         self.leases -= lock.leases.len();
         let result = change(lock);
         self.leases += lock.leases.len();
-        if let Some(at) = lock.next_expiry() {
-            self.expiries.insert((at, name.clone()));
-        } else {
+        let after = lock.next_expiry();
+        if before != after {
+            if let Some(at) = before {
+                self.expiries.remove(&(at, name.clone()));
+            }
+            self.expiries.extend(after.map(|at| (at, name.clone())));
+        }
+        if after.is_none() {
             self.locks.remove(name);
         }
         result

@@ -9,7 +9,8 @@ use core::time::Duration;
 use synod_core::machine::mix;
 use synod_core::{Decode as _, Encode as _, Instant};
 
-use super::leases::STEPS;
+use super::index::STEPS;
+use super::leases::FEW;
 use super::{LockState, LockTable};
 use crate::fence::Token;
 use crate::protocol::{
@@ -98,12 +99,23 @@ fn each_decision_and_each_byte_is_that_of_a_scan() {
         &[Permit(2), Permit(3), Permit(9), Permit(9)],
         &[Exclusive, Shared, ReadLease, Permit(0), Permit(4)],
     ];
-    for seed in 0..240 {
+    for seed in 0..360 {
         let dice = &mut Dice(seed);
         let (modes, owners) = (dice.pick(&mixes), dice.pick(&[3, 8, 40]));
         let (mut lock, mut scan) = (LockState::default(), Scan::default());
         let mut now = Instant::START;
-        for version in 1..300 {
+        // Some locks begin just below the size of a crowd.
+        let first = dice.pick(&[1, 1, 1, FEW as u64]);
+        for version in 1..first {
+            let request = acquire(version + 20, dice.pick(modes));
+            let expected = scan.decide(now, version, &request);
+            assert_eq!(lock.decide(now, version, &request), expected, "seed {seed}");
+        }
+        for version in first..first + 300 {
+            // A crowd that has shrunk keeps its indexes, so they must be right at any size.
+            if seed % 3 > 0 {
+                lock.leases.index_above(0);
+            }
             let at = format!("seed {seed}, version {version}");
             now = now + Duration::from_millis(dice.pick(&[0, 0, 0, 10, 100, 700]));
             let request = request(dice.below(owners), dice.operation(modes, version));
@@ -135,6 +147,44 @@ fn each_decision_and_each_byte_is_that_of_a_scan() {
             let token = Token(version.saturating_sub(dice.below(10)));
             let is_held = scan.leases.iter().any(|it| it.token() == Some(token));
             assert_eq!(lock.leases.has_token(token), is_held, "{at}");
+        }
+    }
+}
+
+#[test]
+fn a_table_expires_its_locks_as_scans_do() {
+    let names = ["a", "b", "c"];
+    for seed in 0..40 {
+        let dice = &mut Dice(seed);
+        let (mut table, mut scans) = (LockTable::default(), names.map(|_| Scan::default()));
+        let mut now = Instant::START;
+        for version in 1..200 {
+            now = now + Duration::from_millis(dice.pick(&[0, 0, 10, 700, 5000]));
+            let operation = dice.operation(&[Mode::Exclusive, Mode::Shared], version);
+            let (mut request, at) = (request(dice.below(6), operation), dice.below(3) as usize);
+            request.name = names[at].into();
+            let expected = scans[at].decide(now, version, &request);
+            assert_eq!(
+                table.decide(now, version, &request),
+                expected,
+                "seed {seed}"
+            );
+
+            let is_due = |scan: &&mut Scan| scan.next_expiry().is_some_and(|end| end <= now);
+            let mut due = Vec::from_iter(scans.iter_mut().filter(is_due));
+            due.sort_by_key(|scan| scan.next_expiry());
+            let expected = Vec::from_iter(due.into_iter().flat_map(|scan| scan.expire(now)));
+            assert_eq!(table.expire(now), expected, "seed {seed}");
+            let leases = scans.iter().map(|scan| scan.leases.len());
+            assert_eq!(table.leases(), leases.sum::<usize>(), "seed {seed}");
+            for (name, scan) in names.into_iter().zip(&scans) {
+                let expected = scan.next_expiry().map(|_| scan.to_bytes());
+                assert_eq!(
+                    table.lock(name).map(LockState::to_bytes),
+                    expected,
+                    "seed {seed}"
+                );
+            }
         }
     }
 }
