@@ -97,6 +97,22 @@ impl<'a> Choice<'a> {
         self.take(position)
     }
 
+    /// Returns whether no node in these zones of `nodes` can be the next replica. The placement may then skip
+    /// them: the selection ends with a `Break` before they can be chosen again.
+    pub(crate) fn skips(&mut self, nodes: &Nodes, zones: &[u32]) -> bool {
+        let (groups, chosen) = (self.nodes.groups(), &self.chosen[..self.len]);
+        let is_ahead = |zone: &u32| {
+            let in_zone = chosen
+                .iter()
+                .filter(|it| groups[**it as usize].zone == *zone);
+            in_zone.count() > self.level
+        };
+        // A rule that wraps another one may give the nodes other zones.
+        let skips = zones.iter().all(is_ahead) && self.nodes.all_up().is_for(nodes.all_up());
+        self.passed_over |= skips;
+        skips
+    }
+
     #[inline]
     fn take(&mut self, position: usize) -> ControlFlow<()> {
         self.chosen[self.len] = position as u32;

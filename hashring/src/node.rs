@@ -171,7 +171,11 @@ impl Nodes {
     ///
     /// As [`new`](Self::new).
     pub fn with(&self, node: Node) -> Result<Self, PlacementError> {
-        Self::new(self.iter().copied().chain([node]))
+        // A list that is in order needs no sorting.
+        let (before, after) = self
+            .nodes
+            .split_at(self.nodes.partition_point(|it| it.id < node.id));
+        Self::new([before, &[node], after].concat())
     }
 
     /// Returns these nodes without one of them.
@@ -181,8 +185,8 @@ impl Nodes {
     /// [`Unknown`](PlacementError::Unknown), and [`Empty`](PlacementError::Empty) if it is the only
     /// node.
     pub fn without_node(&self, id: NodeId) -> Result<Self, PlacementError> {
-        self.position(id).ok_or(PlacementError::Unknown(id))?;
-        Self::new(self.iter().copied().filter(|node| node.id != id))
+        let at = self.position(id).ok_or(PlacementError::Unknown(id))?;
+        Self::new([&self.nodes[..at], &self.nodes[at + 1..]].concat())
     }
 
     /// Returns the positions of the nodes that only this list has, and of those that only `other`
@@ -255,8 +259,8 @@ fn groups(nodes: &[Node]) -> Vec<Group> {
         names
     };
     let number = |names: &[(u32, u32)], name| names.partition_point(|other| *other < name) as u32;
-    let zones = numbered(nodes.iter().map(|node| (node.zone, 0)).collect());
     let racks = numbered(nodes.iter().map(|node| (node.zone, node.rack)).collect());
+    let zones = numbered(racks.iter().map(|(zone, _)| (*zone, 0)).collect());
     nodes
         .iter()
         .map(|node| Group {
@@ -269,8 +273,9 @@ fn groups(nodes: &[Node]) -> Vec<Group> {
 /// Returns a hash that differs between different lists of nodes. It is only compared within a
 /// process.
 fn fingerprint(nodes: &[Node]) -> u64 {
-    nodes.iter().fold(nodes.len() as u64, |sum, node| {
+    // The ids fix the order, so a sum suffices, and no hash waits for the previous one.
+    nodes.iter().fold(0, |sum: u64, node| {
         let group = (u64::from(node.zone) << 32) | u64::from(node.rack);
-        mix(mix(sum, node.id.0), group)
+        sum.wrapping_add(mix(mix(node.id.0, 0), group))
     })
 }

@@ -1,5 +1,6 @@
 //! The hash ring: consistent hashing with virtual nodes.
 
+use alloc::vec;
 use alloc::vec::Vec;
 use core::any::Any;
 use core::fmt;
@@ -17,6 +18,9 @@ use crate::span::HashRange;
 
 /// The maximum number of points of a ring.
 const MAX_POINTS: u64 = 1 << 26;
+
+/// A zone is small if the largest one has more than this many times its weight.
+const SMALL_ZONE: u64 = 8;
 
 /// A hash ring: consistent hashing with virtual nodes (Karger et al. 1997). Each node has points on
 /// the circle of all hashes, in proportion to its weight. The home node of a key is the node of the
@@ -56,6 +60,11 @@ pub struct Ring {
     /// this table finds a point almost immediately, whereas a binary search needs fifteen steps.
     starts: Vec<u32>,
     shift: u32,
+    /// The indexes of the points of small zones. A replica in such a zone would otherwise need a
+    /// walk that grows with the ring.
+    rare: Vec<u32>,
+    /// The numbers of the other zones, if there are small ones.
+    large_zones: Vec<u32>,
 }
 
 impl Ring {
@@ -116,14 +125,28 @@ impl Ring {
     }
 
     fn with_density(nodes: Nodes, density: Density) -> Result<Self, PlacementError> {
-        density.check(&nodes)?;
+        let count = density.check(&nodes)?;
+        let all = || (0..nodes.len()).flat_map(|position| density.points_of(&nodes, position));
+        // Hashes are spread evenly, so a counting sort by equal parts of the circle leaves only a
+        // few points to sort in each part.
+        let parts = count.div_ceil(4) as u32;
+        let part = |point| KeyHash(point).among(parts) as usize;
+        let mut ends = vec![0; parts as usize];
+        all().for_each(|(point, _)| ends[part(point)] += 1);
+        counts_to_starts(&mut ends);
         // Each point is one 128-bit number, because the processor compares such numbers without
         // branches.
-        let mut points: Vec<u128> = (0..nodes.len())
-            .flat_map(|position| density.points_of(&nodes, position))
-            .map(|(point, owner)| (u128::from(point) << 64) | u128::from(owner))
-            .collect();
-        points.sort_unstable();
+        let mut points = vec![0_u128; count as usize];
+        all().for_each(|(point, owner)| {
+            let end = &mut ends[part(point)];
+            points[*end as usize] = (u128::from(point) << 64) | u128::from(owner);
+            *end += 1;
+        });
+        let mut start = 0;
+        for end in ends {
+            points[start..end as usize].sort_unstable();
+            start = end as usize;
+        }
         let points = points.into_iter();
         let points = points.map(|both| ((both >> 64) as u64, both as u32));
         Ok(Self::of(nodes, density, points))
@@ -143,12 +166,14 @@ impl Ring {
             owners,
             starts: Vec::new(),
             shift: 0,
+            rare: Vec::new(),
+            large_zones: Vec::new(),
         };
         ring.index();
         ring
     }
 
-    /// Builds the index of the parts of the circle.
+    /// Builds the indexes of the parts of the circle and of the small zones.
     fn index(&mut self) {
         // There are at least two parts, because a shift by all 64 bits is not possible.
         let bits = self.points.len().next_power_of_two().ilog2().max(1);
@@ -158,12 +183,25 @@ impl Ring {
         for point in &self.points {
             self.starts[(point >> self.shift) as usize] += 1;
         }
-        let mut next = 0;
-        for start in &mut self.starts {
-            let points = *start;
-            *start = next;
-            next += points;
+        counts_to_starts(&mut self.starts);
+        (self.rare, self.large_zones) = self.small_zones().unwrap_or_default();
+    }
+
+    /// Returns the points of the small zones and the numbers of the others, if a list of replicas
+    /// can reach beyond the others.
+    fn small_zones(&self) -> Option<(Vec<u32>, Vec<u32>)> {
+        let groups = self.nodes.groups();
+        let zones = groups.iter().map(|group| group.zone).max()? + 1;
+        let mut weights = vec![0; zones as usize];
+        for (node, group) in self.nodes.iter().zip(groups) {
+            weights[group.zone as usize] += u64::from(node.weight);
         }
+        let most = *weights.iter().max()?;
+        let is_small = |zone: u32| weights[zone as usize] * SMALL_ZONE < most;
+        let large = Vec::from_iter((0..zones).filter(|zone| !is_small(*zone)));
+        let is_rare = |at: &u32| is_small(groups[self.owners[*at as usize] as usize].zone);
+        let rare = (0..self.owners.len() as u32).filter(is_rare);
+        (large.len() < weights.len().min(MAX_REPLICAS)).then(|| (rare.collect(), large))
     }
 
     /// Adds a node.
@@ -263,6 +301,14 @@ impl Ring {
         ranges
     }
 
+    /// Offers the nodes of the small zones, from the point `next` on.
+    fn rank_rare(&self, next: usize, choice: &mut Choice<'_>) {
+        let first = self.rare.partition_point(|at| (*at as usize) < next);
+        let (before, after) = self.rare.split_at(first);
+        let mut points = after.iter().chain(before);
+        let _ = points.try_for_each(|at| choice.offer(self.owners[*at as usize] as usize));
+    }
+
     /// Returns the index of the first point at or after `key`.
     #[inline]
     fn next(&self, key: KeyHash) -> usize {
@@ -294,10 +340,14 @@ impl Placement for Ring {
     }
 
     fn rank(&self, key: KeyHash, choice: &mut Choice<'_>) {
-        let (before, after) = self.owners.split_at(self.next(key));
+        let next = self.next(key);
+        let (before, after) = self.owners.split_at(next);
         for owner in after.iter().chain(before) {
             if choice.offer(*owner as usize).is_break() {
                 return;
+            }
+            if !self.rare.is_empty() && choice.skips(&self.nodes, &self.large_zones) {
+                return self.rank_rare(next, choice);
             }
         }
     }
@@ -364,6 +414,14 @@ impl Layout for (&Ring, usize) {
     }
 }
 
+/// Replaces each count by the sum of the earlier ones.
+fn counts_to_starts(counts: &mut [u32]) {
+    let mut next = 0;
+    for count in counts {
+        next += core::mem::replace(count, next);
+    }
+}
+
 /// Checks the number of points of a ring.
 pub(crate) fn check_points(count: u64) -> Result<(), PlacementError> {
     check_size("the points of a ring", count, 1..=MAX_POINTS)
@@ -381,9 +439,11 @@ impl Density {
     #[cfg(feature = "ketama")]
     pub(crate) const NONE: Self = Self { points: 0, unit: 1 };
 
-    fn check(self, nodes: &Nodes) -> Result<(), PlacementError> {
+    /// Returns the number of points of these nodes.
+    fn check(self, nodes: &Nodes) -> Result<u64, PlacementError> {
         let counts = nodes.iter().map(|node| self.count(node));
-        check_points(counts.fold(0, u64::saturating_add))
+        let count = counts.fold(0, u64::saturating_add);
+        check_points(count).map(|()| count)
     }
 
     /// Returns the number of points of a node, rounded up so that each node has a point.

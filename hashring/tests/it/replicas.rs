@@ -1,7 +1,7 @@
 //! Lists of replicas: the nodes are distinct, spread over zones, and up.
 
 use proptest::prelude::*;
-use synod_hashring::{KeyHash, Node, NodeId, Nodes, Placement, Ring};
+use synod_hashring::{Choice, KeyHash, Node, NodeId, Nodes, Placement, Ring};
 
 /// Generates nodes with few zones and racks of different sizes.
 fn nodes() -> impl Strategy<Value = Vec<Node>> {
@@ -9,6 +9,41 @@ fn nodes() -> impl Strategy<Value = Vec<Node>> {
         let node = |(id, (zone, rack))| Node::new(NodeId(id)).in_zone(zone).in_rack(rack);
         (1..).zip(places).map(node).collect()
     })
+}
+
+/// Generates up to three large zones, and a few nodes in small ones.
+fn uneven_nodes() -> impl Strategy<Value = Vec<Node>> {
+    let large = proptest::collection::vec((0..3_u32, 0..3_u32, 1..30_u32), 1..16);
+    let small = proptest::collection::vec((3..6_u32, 0..3_u32, 1..3_u32), 1..6);
+    (large, small).prop_map(|(large, small)| {
+        let node = |(id, (zone, rack, weight))| Node {
+            id: NodeId(id),
+            weight,
+            zone,
+            rack,
+        };
+        (1..)
+            .zip(small.into_iter().chain(large))
+            .map(node)
+            .collect()
+    })
+}
+
+/// A rule with the order of a ring, and zones of its own.
+struct Rezoned(Ring, Nodes);
+
+impl Placement for Rezoned {
+    fn nodes(&self) -> &Nodes {
+        &self.1
+    }
+
+    fn position(&self, key: KeyHash) -> usize {
+        self.0.position(key)
+    }
+
+    fn rank(&self, key: KeyHash, choice: &mut Choice<'_>) {
+        self.0.rank(key, choice);
+    }
 }
 
 /// The reference for [`synod_hashring::Choice`]: counts all zones and racks again for every
@@ -55,7 +90,7 @@ fn order(ring: &Ring, key: KeyHash) -> Vec<Node> {
 
 proptest! {
     #[test]
-    fn lists_match_the_reference(nodes in nodes(), keys: [u64; 8], copies in 0..17_usize, down: u32) {
+    fn lists_match_the_reference(nodes in prop_oneof![nodes(), uneven_nodes()], keys: [u64; 8], copies in 0..17_usize, down: u32) {
         let ring = Ring::with_points(Nodes::new(nodes).unwrap(), 8).unwrap();
         let is_up = |id: NodeId| down >> id.0 & 1 == 0;
         let availability = ring.nodes().with_down((0..32).map(NodeId).filter(|id| !is_up(*id)));
@@ -65,6 +100,24 @@ proptest! {
             prop_assert_eq!(&ring.replicas(key, copies)[..], reference(&order, copies.min(16), |_| true));
             prop_assert_eq!(&ring.replicas_among(key, copies, &availability)[..], reference(&order, copies.min(16), is_up));
         }
+    }
+
+    #[test]
+    fn a_rule_that_wraps_a_ring_spreads_over_its_own_zones(nodes in uneven_nodes(), key: u64) {
+        let ring = Ring::with_points(Nodes::new(nodes.clone()).unwrap(), 2).unwrap();
+        let rezone = |node: Node| node.in_zone(node.id.0 as u32 % 4);
+        let order = Vec::from_iter(order(&ring, KeyHash(key)).into_iter().map(rezone));
+        let rule = Rezoned(ring, Nodes::new(nodes.into_iter().map(rezone)).unwrap());
+        prop_assert_eq!(&rule.replicas(KeyHash(key), 4)[..], reference(&order, 4, |_| true));
+    }
+
+    #[test]
+    fn a_new_ring_equals_one_that_has_grown(nodes in uneven_nodes(), points in 1..9_u32) {
+        let ring = |nodes: &[Node]| Ring::with_points(Nodes::new(nodes.to_vec()).unwrap(), points);
+        let mut grown = ring(&nodes[..1]).unwrap();
+        nodes[1..].iter().for_each(|node| grown.insert(*node).unwrap());
+        prop_assert!(grown.points().is_sorted());
+        prop_assert_eq!(grown, ring(&nodes).unwrap());
     }
 
     #[test]
