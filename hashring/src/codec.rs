@@ -1,6 +1,8 @@
 //! The binary encoding of migrations and the shard map. Every message and record starts with the
 //! format version, which is 1. `tests/it/plan_codec.rs` contains an example of each in hex.
 
+use alloc::vec::Vec;
+
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use synod_core::codec::need;
 use synod_core::{Decode, DecodeError, Encode};
@@ -21,9 +23,6 @@ synod_core::codec! {
     struct Route<S>: "a route" { span, epoch, nodes },
         require |route| !route.nodes.is_empty() => "it has no nodes";
 
-    struct Routes<S: Span>: "a table of routes" { routes },
-        require |table| ascend(&table.routes, |route| &route.span) => "they do not ascend";
-
     struct Plan<S: Span>: "a plan" { moves },
         require |plan| ascend(&plan.moves, |step| &step.what) => "its moves do not ascend";
 
@@ -37,6 +36,31 @@ synod_core::codec! {
     /// The first key, and the key after the last one.
     struct KeyRange: "a range of keys" { start, end },
         require |range| range.ends_after(&range.start) => "ends before it begins";
+}
+
+/// The bytes of a list.
+impl<S: Encode> Encode for Routes<S> {
+    fn encode(&self, out: &mut BytesMut) {
+        (self.iter().len() as u32).encode(out);
+        self.iter().for_each(|route| route.encode(out));
+    }
+}
+
+impl<S: Span + Decode> Decode for Routes<S> {
+    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
+        let routes = Vec::<Route<S>>::decode(input)?;
+        if !ascend(&routes, |route| &route.span) {
+            return Err(DecodeError::Invalid {
+                what: "a table of routes",
+                why: "they do not ascend",
+            });
+        }
+        let mut table = Self::default();
+        if !routes.is_empty() {
+            table.splice((0, 0), 0, routes);
+        }
+        Ok(table)
+    }
 }
 
 /// The number of nodes in a byte, then their ids.

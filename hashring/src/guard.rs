@@ -86,7 +86,7 @@ impl<S: Span> OwnershipGuard<S> {
         let routes = &self.routes;
         // A part without a known route stays closed, because an old route may still arrive.
         let has_moved = |span: &S, version| {
-            let mut overlapping = routes.overlapping(span).iter();
+            let mut overlapping = routes.overlapping(span);
             overlapping.all(|route| route.epoch.nodes > version) && routes.covers(span)
         };
         self.closed
@@ -165,7 +165,7 @@ impl<S: Span> OwnershipGuard<S> {
                 let here = here.expect("the route overlaps the span");
                 self.reason(route, epoch, |closed| closed.order(&here))
             };
-            self.routes.overlapping(span).iter().find_map(within)
+            self.routes.overlapping(span).find_map(within)
         } else {
             Some(Reason::Unknown)
         };
@@ -197,7 +197,7 @@ impl<S: Span> OwnershipGuard<S> {
     }
 
     fn refusal(&self, why: Reason, span: &S) -> Refusal<S> {
-        let routes = self.routes.overlapping(span).to_vec();
+        let routes = self.routes.overlapping(span).cloned().collect();
         Refusal { why, routes }
     }
 }

@@ -40,8 +40,10 @@ mod choice;
 mod codec;
 #[cfg(feature = "diagram")]
 mod diagram;
+#[cfg(any(feature = "migration", feature = "partition"))]
 mod epoch;
 mod error;
+#[cfg(any(feature = "migration", feature = "partition"))]
 mod guard;
 mod hash;
 mod jump;
@@ -69,6 +71,7 @@ mod rehash;
 mod rendezvous;
 mod replicas;
 mod ring;
+#[cfg(any(feature = "migration", feature = "partition"))]
 mod routing;
 mod slots;
 mod span;
@@ -80,8 +83,10 @@ pub use capped::Capped;
 pub use choice::Choice;
 #[cfg(feature = "diagram")]
 pub use diagram::Diagram;
+#[cfg(any(feature = "migration", feature = "partition"))]
 pub use epoch::Epoch;
 pub use error::PlacementError;
+#[cfg(any(feature = "migration", feature = "partition"))]
 pub use guard::{OwnershipGuard, Reason, Refusal};
 pub use hash::{KeyHash, tag};
 pub use jump::Jump;
@@ -100,6 +105,7 @@ pub use plan::{Move, Plan, Traffic};
 pub use rendezvous::Rendezvous;
 pub use replicas::Replicas;
 pub use ring::Ring;
+#[cfg(any(feature = "migration", feature = "partition"))]
 pub use routing::{Route, Routes};
 pub use slots::{Slot, Slots};
 pub use span::{HashRange, Span};

@@ -1,14 +1,17 @@
 //! [`Routes`]: the routing table of clients and servers.
 
 use alloc::vec::Vec;
-use core::cmp::Ordering;
-use core::ops::Range;
+use core::fmt;
+use core::hash::{Hash, Hasher};
 
 use crate::epoch::Epoch;
 use crate::layout::Layout;
 use crate::plan::Plan;
 use crate::replicas::Replicas;
 use crate::span::{HashRange, Span};
+
+/// A block with twice this number of routes is split.
+const BLOCK: usize = 32;
 
 /// The route of a shard: its keys, its nodes and its epoch.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
@@ -49,7 +52,7 @@ pub struct Route<S = HashRange> {
 ///
 /// A look-up is a binary search. A route needs about 170 bytes, and there are at most twice as many
 /// routes as shards.
-#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[derive(Clone)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(
     feature = "serde",
@@ -63,18 +66,78 @@ pub struct Route<S = HashRange> {
     )
 )]
 pub struct Routes<S = HashRange> {
-    /// The routes in ascending order and without overlaps.
-    pub(crate) routes: Vec<Route<S>>,
+    /// The routes in ascending order and without overlaps. They are divided into blocks, so that a
+    /// new route shifts only its neighbours. No block is empty.
+    blocks: Vec<Vec<Route<S>>>,
+    /// The span of the last route of each block but the last, so that a search reads only one block.
+    ends: Vec<S>,
+    len: usize,
 }
 
 impl<S> Default for Routes<S> {
     /// Creates an empty table.
     fn default() -> Self {
-        Self { routes: Vec::new() }
+        Self {
+            blocks: Vec::new(),
+            ends: Vec::new(),
+            len: 0,
+        }
+    }
+}
+
+impl<S> Routes<S> {
+    /// Returns all routes in ascending order.
+    pub fn iter(&self) -> impl ExactSizeIterator<Item = &Route<S>> {
+        let mut routes = self.onwards((0, 0));
+        (0..self.len).map(move |_| routes.next().expect("the routes are counted"))
+    }
+
+    fn onwards(&self, (block, at): (usize, usize)) -> impl Iterator<Item = &Route<S>> + Clone {
+        let mut blocks = self.blocks[block..].iter();
+        let first = blocks.next().map_or(&[][..], |block| &block[at..]);
+        first.iter().chain(blocks.flatten())
     }
 }
 
 impl<S: Span> Routes<S> {
+    /// Returns the block and the index of the first route that does not end before `key`, or of the
+    /// end of the table.
+    fn find(&self, key: &S::Key) -> (usize, usize) {
+        let block = self.ends.partition_point(|end| end.seek(key).is_lt());
+        let routes = self.blocks.get(block).map_or(&[][..], Vec::as_slice);
+        (
+            block,
+            routes.partition_point(|route| route.span.seek(key).is_lt()),
+        )
+    }
+
+    /// Replaces `count` routes by at least one.
+    pub(crate) fn splice(&mut self, (block, at): (usize, usize), count: usize, new: Vec<Route<S>>) {
+        self.len = self.len - count + new.len();
+        if self.blocks.is_empty() {
+            self.blocks.push(Vec::new());
+        }
+        let mut routes = core::mem::take(&mut self.blocks[block]);
+        let mut end = block + 1;
+        while routes.len() < at + count {
+            routes.append(&mut self.blocks[end]);
+            end += 1;
+        }
+        routes.reserve_exact(new.len().saturating_sub(count));
+        routes.splice(at..at + count, new);
+        let mut parts = Vec::new();
+        while routes.len() >= 2 * BLOCK {
+            parts.push(routes.split_off(routes.len() - BLOCK));
+        }
+        routes.shrink_to_fit();
+        parts.push(routes);
+        let last = |part: &Vec<Route<S>>| part[part.len() - 1].span.clone();
+        let replaced = block..end.min(self.ends.len());
+        self.ends.splice(replaced, parts.iter().rev().map(last));
+        self.blocks.splice(block..end, parts.into_iter().rev());
+        self.ends.truncate(self.blocks.len() - 1);
+    }
+
     /// Creates the routes of a layout, all with the same epoch. Neighbouring ranges on the same
     /// nodes are one route. If a table counts epochs itself, pass its routes to
     /// [`learn`](Self::learn) instead, as in the example of [`partition`](crate::partition).
@@ -87,20 +150,15 @@ impl<S: Span> Routes<S> {
     /// Returns the route of `key`, or `None` if the table has none. Ask a server or the metadata
     /// service then.
     pub fn get(&self, key: &S::Key) -> Option<&Route<S>> {
-        let at = self.routes.binary_search_by(|route| route.span.seek(key));
-        Some(&self.routes[at.ok()?])
-    }
-
-    /// Returns all routes in ascending order.
-    pub fn iter(&self) -> impl ExactSizeIterator<Item = &Route<S>> {
-        self.routes.iter()
+        let next = self.onwards(self.find(key)).next();
+        next.filter(|route| route.span.seek(key).is_eq())
     }
 
     /// Returns the routes that overlap `span`, in ascending order. They can also contain keys
     /// outside of it.
-    pub fn overlapping(&self, span: &S) -> &[Route<S>] {
-        let (first, end) = self.indexes(span);
-        &self.routes[first..end]
+    pub fn overlapping(&self, span: &S) -> impl Iterator<Item = &Route<S>> + Clone {
+        let onwards = self.onwards(self.find(span.first()));
+        onwards.take_while(|route| route.span.order(span).is_eq())
     }
 
     /// Returns whether every key in `span` has a route.
@@ -118,86 +176,27 @@ impl<S: Span> Routes<S> {
     /// Adds the routes that are later than the known ones, and returns whether there were any. If
     /// the routes in a refusal add nothing, the server is outdated or busy: wait, or ask another
     /// server.
-    ///
-    /// A call shifts the rest of the table, so pass many routes at once and in ascending order.
     pub fn learn(&mut self, routes: impl IntoIterator<Item = Route<S>>) -> bool {
-        let mut learnt = false;
-        // Copies of the parts of the table that change, each with the indexes that it replaces.
-        let mut parts: Vec<(Range<usize>, Self)> = Vec::new();
-        for route in routes {
-            let (mut first, mut end) = self.indexes(&route.span);
-            if parts.last().is_some_and(|(old, _)| first < old.start) {
-                self.replace(core::mem::take(&mut parts));
-                (first, end) = self.indexes(&route.span);
-            }
-            let touched = parts.pop_if(|(old, _)| first <= old.end);
-            let (mut old, mut part) = touched.unwrap_or_else(|| (first..first, Self::default()));
-            end = end.max(old.end);
-            part.routes.extend_from_slice(&self.routes[old.end..end]);
-            old.end = end;
-            learnt |= part.put(route);
-            parts.push((old, part));
-        }
-        self.replace(parts);
-        learnt
-    }
-
-    /// Replaces ascending parts of the table, and moves each other route at most once.
-    fn replace(&mut self, mut parts: Vec<(Range<usize>, Self)>) {
-        let routes = &mut self.routes;
-        // One block moves faster than its routes one by one.
-        if parts.len() <= 1 {
-            if let Some((old, part)) = parts.pop() {
-                routes.splice(old, part.routes);
-            }
-            return;
-        }
-        // The routes after each part, and their new index.
-        let mut kept = Vec::with_capacity(parts.len());
-        let mut len = parts[0].0.start;
-        for (at, (old, part)) in parts.iter().enumerate() {
-            let end = parts
-                .get(at + 1)
-                .map_or(routes.len(), |(next, _)| next.start);
-            kept.push((old.end..end, len + part.routes.len()));
-            len += part.routes.len() + end - old.end;
-        }
-        routes.resize(len.max(routes.len()), parts[0].1.routes[0].clone());
-        for (from, to) in kept.iter().filter(|(from, to)| *to < from.start) {
-            (0..from.len()).for_each(|at| routes.swap(from.start + at, to + at));
-        }
-        for (from, to) in kept.iter().rev().filter(|(from, to)| *to > from.start) {
-            (0..from.len())
-                .rev()
-                .for_each(|at| routes.swap(from.start + at, to + at));
-        }
-        for ((_, mut part), (_, end)) in parts.into_iter().zip(kept) {
-            routes[end - part.routes.len()..end].swap_with_slice(&mut part.routes);
-        }
-        routes.truncate(len);
-    }
-
-    /// Returns the index of the first route that overlaps `span`, and the index after the last one.
-    fn indexes(&self, span: &S) -> (usize, usize) {
-        let until = |order| move |route: &Route<S>| route.span.order(span) < order;
-        let first = self.routes.partition_point(until(Ordering::Equal));
-        let end = self.routes.partition_point(until(Ordering::Greater));
-        (first, end)
+        let routes = routes.into_iter();
+        routes.fold(false, |learnt, route| self.put(route) | learnt)
     }
 
     /// Adds a route where it is later than the known ones. If shards were split or merged, routes
     /// can overlap partially; the table then keeps the parts of the old routes without a later
     /// route. Such a part may be outdated, which the client learns from the refusal of a server.
     fn put(&mut self, new: Route<S>) -> bool {
-        let (first, end) = self.indexes(&new.span);
+        let first = self.find(new.span.first());
+        let mut count = 0;
         let mut learnt = false;
-        let mut pieces = Vec::with_capacity(end - first + 2);
+        let mut pieces = Vec::new();
         // The part of the new route that is not inserted yet, and the rest of an old route after
         // the new one.
         let mut rest = Some(new.span.clone());
         let mut tail = None;
         let part = |route: &Route<S>, span| Route { span, ..*route };
-        for old in &self.routes[first..end] {
+        let overlaps = |old: &&Route<S>| old.span.order(&new.span).is_eq();
+        for old in self.onwards(first).take_while(overlaps) {
+            count += 1;
             if old.epoch < new.epoch {
                 let [before, _, after] = old.span.cut(&new.span);
                 pieces.extend(before.map(|span| part(old, span)));
@@ -214,7 +213,7 @@ impl<S: Span> Routes<S> {
         pieces.extend(rest.map(|span| part(&new, span)));
         pieces.extend(tail);
         if learnt {
-            self.routes.splice(first..end, pieces);
+            self.splice(first, count, pieces);
         }
         learnt
     }
@@ -243,7 +242,29 @@ impl<S: Span> From<Vec<Route<S>>> for Routes<S> {
 
 impl<S> From<Routes<S>> for Vec<Route<S>> {
     fn from(routes: Routes<S>) -> Self {
-        routes.routes
+        routes.blocks.into_iter().flatten().collect()
+    }
+}
+
+/// Compares the routes, however they are divided into blocks.
+impl<S: PartialEq> PartialEq for Routes<S> {
+    fn eq(&self, other: &Self) -> bool {
+        self.len == other.len && self.iter().eq(other.iter())
+    }
+}
+
+impl<S: Eq> Eq for Routes<S> {}
+
+impl<S: Hash> Hash for Routes<S> {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.len.hash(state);
+        self.iter().for_each(|route| route.hash(state));
+    }
+}
+
+impl<S: fmt::Debug> fmt::Debug for Routes<S> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_list().entries(self.iter()).finish()
     }
 }
 
@@ -252,16 +273,21 @@ impl<S: Span> Layout for Routes<S> {
     type Span = S;
 
     fn around(&self, key: &S::Key) -> (S, Replicas) {
-        let next = match self.routes.binary_search_by(|route| route.span.seek(key)) {
-            Ok(at) => return (self.routes[at].span.clone(), self.routes[at].nodes),
-            Err(next) => next,
+        let (block, at) = self.find(key);
+        let next = self.onwards((block, at)).next();
+        if let Some(route) = next.filter(|route| route.span.seek(key).is_eq()) {
+            return (route.span.clone(), route.nodes);
+        }
+        let before = match at {
+            0 => self.blocks[..block].last().and_then(|block| block.last()),
+            _ => self.blocks[block].get(at - 1),
         };
         let mut gap = S::all();
-        if let Some(before) = next.checked_sub(1) {
-            let [_, _, after] = gap.cut(&self.routes[before].span);
+        if let Some(before) = before {
+            let [_, _, after] = gap.cut(&before.span);
             gap = after.expect("the key is after this route");
         }
-        if let Some(next) = self.routes.get(next) {
+        if let Some(next) = next {
             let [before, _, _] = gap.cut(&next.span);
             gap = before.expect("the key is before this route");
         }

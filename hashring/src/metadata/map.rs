@@ -179,7 +179,7 @@ impl<S: Span> ShardMap<S> {
             }
             // The flip of an abandoned migration can still be delayed in the network. Servers have
             // reopened its closed ranges, so the map must refuse this flip.
-            self.check_moves(self.routes.overlapping(span).iter(), since)?;
+            self.check_moves(self.routes.overlapping(span), since)?;
             changes = true;
         }
         // Each assignment can split a shard into three.
@@ -202,13 +202,13 @@ impl<S: Span> ShardMap<S> {
 
     /// Returns whether these nodes already own all of `span`.
     fn is_owned_by(&self, span: &S, nodes: &Replicas) -> bool {
-        let mut routes = self.routes.overlapping(span).iter();
+        let mut routes = self.routes.overlapping(span);
         routes.all(|route| route.nodes == *nodes) && self.routes.covers(span)
     }
 
     fn split(&mut self, span: &S, since: u64, next: u64) -> Result<bool, Rejected> {
         let routes = self.routes.overlapping(span);
-        if !routes.iter().any(|route| exceeds(route, span)) {
+        if !routes.clone().any(|route| exceeds(route, span)) {
             return Ok(false);
         }
         check(latest(routes), since)?;
@@ -221,7 +221,7 @@ impl<S: Span> ShardMap<S> {
 
     /// Splits the shards that contain keys inside and outside of `span`.
     fn cut(&mut self, span: &S, next: u64) {
-        let routes = self.routes.overlapping(span).iter();
+        let routes = self.routes.overlapping(span);
         let cut: Vec<Route<S>> = routes
             .filter(|route| exceeds(route, span))
             .cloned()
@@ -241,7 +241,7 @@ impl<S: Span> ShardMap<S> {
     }
 
     fn merge(&mut self, span: S, since: u64, next: u64) -> Result<bool, Rejected> {
-        let routes = self.routes.overlapping(&span);
+        let routes = Vec::from_iter(self.routes.overlapping(&span));
         let first = routes.first().ok_or(Rejected::Apart)?;
         let can_merge = routes
             .iter()
@@ -252,7 +252,7 @@ impl<S: Span> ShardMap<S> {
         if routes.len() == 1 {
             return Ok(false);
         }
-        check(latest(routes), since)?;
+        check(latest(routes.iter().copied()), since)?;
         let nodes = routes
             .iter()
             .map(|route| route.epoch.nodes)
@@ -274,12 +274,8 @@ fn changed(epoch: Epoch) -> u64 {
 }
 
 /// Returns the version of the last change of any of these shards.
-fn latest<S>(routes: &[Route<S>]) -> u64 {
-    routes
-        .iter()
-        .map(|route| changed(route.epoch))
-        .max()
-        .unwrap_or(0)
+fn latest<'a, S: 'a>(routes: impl Iterator<Item = &'a Route<S>>) -> u64 {
+    routes.map(|route| changed(route.epoch)).max().unwrap_or(0)
 }
 
 const fn check(changed: u64, since: u64) -> Result<(), Rejected> {

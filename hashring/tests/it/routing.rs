@@ -4,10 +4,12 @@ use core::borrow::Borrow;
 use core::cmp::Ordering;
 
 use proptest::prelude::*;
+use synod_core::{Decode as _, Encode as _};
 use synod_hashring::metadata::{Change, Command, MapUpdate, Member, ShardMap};
 use synod_hashring::partition::KeyRange;
 use synod_hashring::{
-    Epoch, HashRange, KeyHash, NodeId, OwnershipGuard, Reason, Replicas, Route, Routes, Span,
+    Epoch, HashRange, KeyHash, Layout, NodeId, OwnershipGuard, Reason, Replicas, Route, Routes,
+    Span,
 };
 
 use crate::support::{on, parts};
@@ -123,6 +125,62 @@ proptest! {
     fn the_parts_of_a_span_are_complete(a in (0..PARTS, 0..PARTS), b in (0..PARTS, 0..PARTS)) {
         check_span::<HashRange>(a, b);
         check_span::<KeyRange>(a, b);
+    }
+}
+
+#[test]
+fn a_large_table_has_the_latest_route_of_each_key() {
+    const KEYS: u64 = 1500;
+    for seed in 0..12_u64 {
+        let mut numbers = (0_u64..).map(|at| KeyHash::of(&(seed << 32 | at).to_le_bytes()).0);
+        let mut below = |count: u64| numbers.next().unwrap() % count;
+        let mut routes = Routes::default();
+        let mut expected = vec![None::<(Epoch, Replicas)>; KEYS as usize];
+        for step in 0..1200 {
+            // Short routes split the blocks of the table, and a few long ones merge them.
+            let longest = if below(150) == 0 { 700 } else { 3 };
+            let first = below(KEYS);
+            let last = (first + below(longest)).min(KEYS - 1);
+            let span = HashRange::new(KeyHash(first), KeyHash(last)).unwrap();
+            let epoch = Epoch {
+                nodes: step / 100 + below(3),
+                range: 0,
+            };
+            let nodes = on(&[step]);
+            let mut learns = false;
+            for known in &mut expected[first as usize..=last as usize] {
+                if known.is_none_or(|(known, _)| known < epoch) {
+                    *known = Some((epoch, nodes));
+                    learns = true;
+                }
+            }
+            assert_eq!(routes.learn([Route { span, epoch, nodes }]), learns);
+            if step % 200 != 199 {
+                continue;
+            }
+
+            let all = Vec::from(routes.clone());
+            assert!(routes.iter().eq(&all));
+            assert_eq!(routes.to_bytes(), all.to_bytes());
+            let decoded = Routes::decode_all(all.to_bytes()).unwrap();
+            assert_eq!(decoded, routes);
+            let wide = HashRange::new(KeyHash(first), KeyHash(first + 400)).unwrap();
+            let overlapping = all.iter().filter(|route| route.span.order(&wide).is_eq());
+            assert!(routes.overlapping(&wide).eq(overlapping));
+            for (key, known) in (0..).map(KeyHash).zip(expected.iter().copied()) {
+                let found = routes.get(&key);
+                assert_eq!(found.map(|route| (route.epoch, route.nodes)), known);
+                let (span, nodes) = routes.around(&key);
+                assert_eq!(decoded.around(&key), (span, nodes));
+                assert!(span.contains(key));
+                assert_eq!(nodes, known.map_or_else(Replicas::default, |it| it.1));
+                assert!(routes.overlapping(&span).eq(found));
+            }
+        }
+        assert!(
+            routes.iter().len() > 200,
+            "seed {seed} fills several blocks"
+        );
     }
 }
 

@@ -174,7 +174,7 @@ impl World {
         most: usize,
     ) -> bool {
         let has = self.stores[place].values.range(all(span)).next().is_some();
-        let mut routes = self.map.routes().overlapping(&span).iter();
+        let mut routes = self.map.routes().overlapping(&span);
         let keeps = routes.any(|route| route.nodes.contains(&NodeId(place as u64)));
         stage.ensure(!(has && keeps), "an owner does not delete its data", || {
             format!("s{place} forgets {span}")
