@@ -73,6 +73,8 @@ impl Reference {
 enum Op {
     Put(Entries),
     Append(Entries),
+    /// Enough short appends that the log joins some of them.
+    Appends(Entries, usize),
     Truncate(u64),
     Compact(u64),
 }
@@ -81,6 +83,7 @@ fn op() -> impl Strategy<Value = Op> {
     prop_oneof![
         3 => run(60, 12).prop_map(Op::Put),
         4 => run(2, 4).prop_map(Op::Append),
+        1 => (run(2, 3), 1..70_usize).prop_map(|(run, count)| Op::Appends(run, count)),
         1 => (1..70_u64).prop_map(Op::Truncate),
         1 => (1..40_u64).prop_map(Op::Compact),
     ]
@@ -126,6 +129,9 @@ fn play(image: &mut MemoryLog, reference: &mut Reference, op: Op) {
         Op::Append(run) => {
             let run = Entries::new(image.last().next(), run.stamp(), run.as_slice().to_vec());
             play(image, reference, Op::Put(run));
+        }
+        Op::Appends(run, count) => {
+            (0..count).for_each(|_| play(image, reference, Op::Append(run.clone())));
         }
         Op::Truncate(from) => {
             let from = LogIndex(from);
@@ -174,7 +180,7 @@ proptest! {
         prop_assert_eq!(&held, &all);
         prop_assert_eq!(image.len(), all.len() as u64);
         prop_assert_eq!(image.weight(), all.iter().map(|(_, _, e)| e.weight()).sum::<usize>());
-        for index in 0..90 {
+        for index in 0..image.last().0 + 90 {
             let expected = reference.entries.get(&index).map(|(stamp, entry)| (*stamp, entry));
             prop_assert_eq!(image.get(LogIndex(index)), expected);
         }
@@ -335,6 +341,16 @@ fn single_appends_are_joined_to_few_runs() {
         panic!("the entries are there");
     };
     assert!(runs.len() <= 2, "{} runs", runs.len());
+}
+
+#[test]
+fn single_appends_are_joined_between_gaps() {
+    let mut image = MemoryLog::new();
+    for index in (1..=65).filter(|index| *index != 20) {
+        image.apply(LogRecord::Put(blanks(index, 1, 1))).unwrap();
+    }
+    let tail = image.restored(usize::MAX).tail;
+    assert_eq!(tail, [blanks(1, 1, 19), blanks(21, 1, 45)]);
 }
 
 #[test]

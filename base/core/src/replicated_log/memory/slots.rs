@@ -3,7 +3,6 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::hash::{Hash, Hasher};
-use core::mem;
 
 use crate::machine::LogIndex;
 use crate::replicated_log::{Entries, Entry, EntryKind, Run, Stamp};
@@ -23,10 +22,11 @@ const GATHERED: usize = 64;
 #[derive(Clone, Debug, Default)]
 pub(super) struct Slots {
     runs: BTreeMap<LogIndex, Entries>,
+    /// The short runs that follow those of the tree, until they are joined. An insertion into the
+    /// tree and the removal for the join would cost more than all the rest of an append.
+    gathered: Vec<Entries>,
     len: u64,
     weight: usize,
-    /// The short runs that were appended since the last long one or the last join.
-    gathered: usize,
 }
 
 impl Slots {
@@ -39,17 +39,28 @@ impl Slots {
     }
 
     pub(super) fn last(&self) -> Option<LogIndex> {
-        self.runs.last_key_value().map(|(_, run)| run.last())
+        let last = self.gathered.last();
+        Some(last.or_else(|| Some(self.runs.last_key_value()?.1))?.last())
+    }
+
+    fn all(&self) -> impl DoubleEndedIterator<Item = &Entries> {
+        self.runs.values().chain(&self.gathered)
+    }
+
+    /// Returns the last run that begins at or before `index`.
+    fn run_at(&self, index: LogIndex) -> Option<&Entries> {
+        let begun = self.gathered.partition_point(|run| run.first() <= index);
+        let run = self.gathered[..begun].last();
+        run.or_else(|| Some(self.runs.range(..=index).next_back()?.1))
     }
 
     pub(super) fn get(&self, index: LogIndex) -> Option<(Stamp, &Entry)> {
-        let (_, run) = self.runs.range(..=index).next_back()?;
+        let run = self.run_at(index)?;
         Some((run.stamp(), run.get(index)?))
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = (LogIndex, Stamp, &Entry)> {
-        self.runs
-            .values()
+        self.all()
             .flat_map(|run| run.iter().map(|(index, entry)| (index, run.stamp(), entry)))
     }
 
@@ -66,20 +77,22 @@ impl Slots {
     }
 
     fn append(&mut self, run: Entries) {
-        self.gathered = if run.len() < SHORT {
-            self.gathered + 1
-        } else {
-            0
-        };
-        self.add(run);
-        if self.gathered == GATHERED {
-            self.gathered = 0;
-            let last = (0..GATHERED).map_while(|_| Some(self.runs.pop_last()?.1));
-            let mut short = Vec::from_iter(last);
-            short.reverse();
-            let joined = join_short(short).into_iter();
-            self.runs.extend(joined.map(|run| (run.first(), run)));
+        if run.len() >= SHORT {
+            self.join_gathered();
+            return self.add(run);
         }
+        self.len += run.len() as u64;
+        self.weight += run.weight();
+        self.gathered.push(run);
+        if self.gathered.len() == GATHERED {
+            self.join_gathered();
+        }
+    }
+
+    fn join_gathered(&mut self) {
+        let joined = join_short(&self.gathered);
+        self.runs.extend(joined.map(|run| (run.first(), run)));
+        self.gathered.clear();
     }
 
     /// Removes every entry from `from` on.
@@ -93,15 +106,15 @@ impl Slots {
 
     /// Removes every entry up to and including `through`.
     pub(super) fn compact(&mut self, through: LogIndex) {
-        if let Some((first, _)) = self.runs.first_key_value()
-            && *first <= through
-        {
-            self.cut_out(*first, through);
+        let first = self.all().next().map(Entries::first);
+        if let Some(first) = first.filter(|first| *first <= through) {
+            self.cut_out(first, through);
         }
     }
 
     /// Removes the entries from `first` to `last`, both included.
     fn cut_out(&mut self, first: LogIndex, last: LogIndex) {
+        self.join_gathered();
         let straddling = self.runs.range(..first).next_back();
         if let Some((_, run)) = straddling
             && run.last() >= first
@@ -174,7 +187,7 @@ impl Slots {
         let mut left = max_bytes;
         let mut parts = Vec::new();
         while next <= through
-            && let Some((_, run)) = self.runs.range(..=next).next_back()
+            && let Some(run) = self.run_at(next)
             && run.contains(next)
         {
             let wanted = run.through(through);
@@ -190,14 +203,14 @@ impl Slots {
                 break;
             }
         }
-        (!parts.is_empty()).then(|| join_short(parts))
+        (!parts.is_empty()).then(|| join_short(&parts).collect())
     }
 
     /// Returns the last entries that weigh at most `bytes`, without regard to gaps.
     pub(super) fn tail(&self, bytes: usize) -> Vec<Entries> {
         let mut left = bytes;
         let mut tail = Vec::new();
-        for run in self.runs.values().rev() {
+        for run in self.all().rev() {
             let fits = fitting_end(run, left);
             let complete = fits.len() == run.len();
             left -= fits.weight();
@@ -215,7 +228,7 @@ impl Slots {
     /// Returns the log as runs of one term each, without contents.
     pub(super) fn term_runs(&self) -> Vec<Run> {
         let mut runs: Vec<Run> = Vec::new();
-        for run in self.runs.values() {
+        for run in self.all() {
             match runs.last_mut() {
                 Some(end) if end.stamp == run.stamp() && end.last.next() == run.first() => {
                     end.last = run.last();
@@ -263,28 +276,16 @@ fn joined(one: &Entries, other: &Entries) -> Option<Entries> {
 }
 
 /// Joins short adjacent runs, because a leader sends one run per message.
-fn join_short(parts: Vec<Entries>) -> Vec<Entries> {
-    let mut out = Vec::with_capacity(parts.len());
-    let mut group: Vec<Entries> = Vec::new();
-    let mut len = 0;
-    let mut close = |group: &mut Vec<Entries>| {
-        let runs = mem::take(group);
-        match Entries::join(&runs) {
-            Some(run) => out.push(run),
-            None => out.extend(runs),
-        }
-    };
-    for part in parts {
-        let belongs = group.last().is_some_and(|end| end.stamp() == part.stamp());
-        if !belongs || len + part.len() > FULL {
-            close(&mut group);
-            len = 0;
-        }
-        len += part.len();
-        group.push(part);
-    }
-    close(&mut group);
-    out
+fn join_short(mut parts: &[Entries]) -> impl Iterator<Item = Entries> {
+    core::iter::from_fn(move || {
+        let mut len = parts.first()?.len();
+        let continues = parts.array_windows().take_while(|[one, next]| {
+            len += next.len();
+            len <= FULL && one.stamp() == next.stamp() && one.last().next() == next.first()
+        });
+        let count = 1 + continues.count();
+        Entries::join(parts.split_off(..count)?)
+    })
 }
 
 /// Compares the contents, however they are divided into runs.
