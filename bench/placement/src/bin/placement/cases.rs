@@ -9,14 +9,17 @@ use maglev::ConsistentHasher as _;
 use synod_bench::Result;
 use synod_bench_placement::{KeyHasher, OURS, anchor_peer, ids, maglev_peer, points, ring_peer};
 use synod_hashring::{
-    Anchor, Epoch, Jump, KeyHash, Maglev, NamedRing, Node, NodeId, Placement, Plan, Ring, Routes,
-    Slots,
+    Anchor, Epoch, HashRange, Jump, KeyHash, Maglev, NamedRing, Node, NodeId, Placement, Plan,
+    Ring, Route, Routes, Slots,
 };
 
 /// Nodes of a placement that is asked.
 const NODES: u32 = 100;
 /// Nodes of a ring that is built and changed.
 const MANY: u32 = 1000;
+
+/// The calls in a round of a change that is too short for the clock.
+const REPEATS: u32 = 500;
 
 /// Enough that no branch is foreseen because its key was there before.
 const KEYS: u64 = 1 << 13;
@@ -36,6 +39,12 @@ impl Case {
     pub(crate) fn run(&self, rounds: usize) -> Duration {
         // Callgrind would not see the end of a function that ends in a jump.
         black_box((self.run)(rounds))
+    }
+
+    /// Divides the time of a round among [`REPEATS`] calls.
+    fn repeated(self) -> Self {
+        let calls = REPEATS as usize;
+        Self { calls, ..self }
     }
 }
 
@@ -64,9 +73,9 @@ pub(crate) fn look_ups() -> Result<Vec<Case>> {
     )?);
     let zoned = |id: NodeId| Node::new(id).in_zone(id.0 as u32 % 3);
     let zones = leak(Ring::new(ids(NODES).map(zoned))?);
-    let new_zone =
-        ids(NODES).map(|id| Node::new(id).in_zone(if id.0 == 0 { 2 } else { id.0 as u32 % 2 }));
-    let new_zone = leak(Ring::new(new_zone)?);
+    let alone = |id: NodeId| Node::new(id).in_zone(if id.0 == 0 { 2 } else { id.0 as u32 % 2 });
+    let new_zone = leak(Ring::new(ids(NODES).map(alone))?);
+    let new_zone_of_many = leak(Ring::new(ids(MANY).map(alone))?);
     let before_join = Ring::new(ids(NODES - 1))?.nodes().with_down([NodeId(7)]);
 
     let hashed = "ring, hashed key";
@@ -95,6 +104,12 @@ pub(crate) fn look_ups() -> Result<Vec<Case>> {
             new_zone.replicas(*key, 3)
         }),
         ask(
+            "ring, 3 replicas, a zone of one node in 1,000",
+            OURS,
+            keys,
+            |key| new_zone_of_many.replicas(*key, 3),
+        ),
+        ask(
             "ring, 3 replicas, availability from before a join",
             OURS,
             keys,
@@ -118,14 +133,27 @@ pub(crate) fn look_ups() -> Result<Vec<Case>> {
     ])
 }
 
-/// Returns the cases that build or change a ring.
+/// Returns the cases that build or change a placement.
 pub(crate) fn changes() -> Result<Vec<Case>> {
     const LEAVING: u32 = MANY / 2;
     let ring = leak(Ring::new(ids(MANY))?);
     let peer = leak(ring_peer(points(0..MANY)));
     let joined = leak(Ring::new(ids(MANY + 1))?);
     let plan = move |()| Plan::between((ring, 3), (joined, 3));
-    let routes = move || (plan(()), Routes::of((ring, 3), Epoch::default()));
+    let table = leak(Routes::of((ring, 3), Epoch::default()));
+    let routes = move || (plan(()), table.clone());
+    let later = |number: u32| {
+        let key = KeyHash::of(&number.to_le_bytes());
+        Route {
+            span: HashRange::new(key, key).expect("a range of one hash"),
+            epoch: Epoch::default().next_nodes(),
+            nodes: joined.replicas(key, 3),
+        }
+    };
+    let news = move || (Vec::from_iter((0..REPEATS).map(later)), table.clone());
+    let anchor = Anchor::in_order(ids(MANY), 2 * u64::from(MANY))?;
+    let returning = || (0..REPEATS).map(|number| NodeId((number * 7 % MANY).into()));
+    let returns = "anchor, leave and join";
     let ours = || ring.clone();
     let theirs = |node: u32| move || (peer.clone(), points(node..=node));
     Ok(vec![
@@ -145,6 +173,11 @@ pub(crate) fn changes() -> Result<Vec<Case>> {
             plan.apply(&mut routes, Epoch::default().next_nodes());
             routes
         }),
+        change("one route", OURS, news, |(news, mut routes)| {
+            assert!(news.into_iter().all(|route| routes.learn([route])));
+            routes
+        })
+        .repeated(),
         change("leave", OURS, ours, |mut ring| {
             ring.remove(NodeId(LEAVING.into())).expect("a member");
             ring
@@ -153,6 +186,32 @@ pub(crate) fn changes() -> Result<Vec<Case>> {
             assert!(own.iter().all(|point| ring.remove(point).is_some()));
             ring
         }),
+        change(
+            returns,
+            OURS,
+            move || anchor.clone(),
+            move |mut anchor| {
+                for id in returning() {
+                    anchor.remove(id).expect("a member");
+                    anchor.insert(Node::new(id)).expect("a free bucket");
+                }
+                anchor
+            },
+        )
+        .repeated(),
+        change(
+            returns,
+            "anchorhash",
+            || anchor_peer(MANY),
+            move |mut anchor| {
+                for node in returning() {
+                    anchor.remove_resource(&node).expect("a member");
+                    anchor.add_resource(node).expect("a free bucket");
+                }
+                anchor
+            },
+        )
+        .repeated(),
     ])
 }
 

@@ -31,7 +31,7 @@ fn main() -> ExitCode {
         let passes = bench.passes(21, 5);
         let table = bench.table("look-ups", "Finding the node of a key, among 100");
         time(table, &look_ups, passes);
-        let table = bench.table("changes", "Changing a ring of 1,000 nodes");
+        let table = bench.table("changes", "Changing a placement of 1,000 nodes");
         time(table, &cases::changes()?, passes);
         let title = "The heap that a placement keeps for each node";
         bench
