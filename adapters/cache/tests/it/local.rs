@@ -1,10 +1,11 @@
 //! Named cases of `LocalCache`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
 use synod_cache::{Builder, Cause, Instant, Local, LocalCache, Policy, TooHeavy};
+use synod_core::machine::Rng;
 use synod_testkit::texts::error_of;
 
 use crate::support::{CENTURY, POLICIES, Removals, at, crash, ms};
@@ -128,6 +129,29 @@ fn f7_jitter_spreads_expiry_and_never_extends_it() {
     assert_eq!(half, expiries(builder(400).seed(1)));
     assert_ne!(half, expiries(builder(400).seed(2)));
     assert_ne!(expiries(builder(400)), expiries(builder(400)));
+}
+
+/// The caches of `model.rs` are too small for a deep heap of timers.
+#[test]
+fn f3_many_different_lifetimes_end_in_their_order() {
+    for seed in synod_testkit::seeds::fresh(3) {
+        let (mut cache, mut random) = (build(builder(300)), Rng::new(seed));
+        let mut ends = BTreeMap::new();
+        for now in 0..2000 {
+            let (key, time) = (random.below(300), 1 + random.below(800));
+            if random.below(5) == 0 {
+                cache.invalidate(&key);
+                ends.remove(&key);
+            } else {
+                cache.insert_for(at(now), key, key, ms(time)).unwrap();
+                ends.insert(key, at(now + time));
+            }
+            cache.remove_expired(at(now));
+            ends.retain(|_, end| *end > at(now));
+            let expected = (ends.len(), ends.values().min().copied());
+            assert_eq!((cache.len(), cache.next_expiry()), expected, "seed {seed}");
+        }
+    }
 }
 
 #[test]
