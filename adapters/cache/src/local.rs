@@ -1,6 +1,7 @@
 //! The cache as a plain value: no clock, lock or task.
 
 mod cache;
+mod dense;
 mod lfu;
 mod lru;
 mod order;

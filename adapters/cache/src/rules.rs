@@ -88,6 +88,7 @@ impl<K, V> Rules<K, V> {
     }
 
     /// Shortens `time` by a share that follows from the hash of a key.
+    #[inline]
     pub(crate) fn jitter(&self, hash: u64, time: Duration) -> Duration {
         const STEPS: u32 = 1 << 10;
         if self.jitter_percent == 0 {
@@ -98,6 +99,7 @@ impl<K, V> Rules<K, V> {
     }
 
     /// Passes removed entries to the listener, or drops them.
+    #[inline]
     pub(crate) fn notify(&self, removed: impl IntoIterator<Item = (K, V, Cause)>) {
         if let Some(listener) = &self.listener {
             for (key, value, cause) in removed {

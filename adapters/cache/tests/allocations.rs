@@ -37,5 +37,5 @@ fn the_default_policy_keeps_its_bookkeeping_small() {
     (0..50_000_u64).for_each(|key| cache.insert(Instant::START, key, key).unwrap());
     let change = region.change();
     let bytes = (change.bytes_allocated - change.bytes_deallocated) / cache.len();
-    assert!(bytes <= 165, "{bytes} bytes for each entry");
+    assert!(bytes <= 90, "{bytes} bytes for each entry");
 }

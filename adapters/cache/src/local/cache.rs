@@ -4,6 +4,7 @@ use alloc::vec::Vec;
 use core::borrow::Borrow;
 use core::fmt;
 use core::hash::Hash;
+use core::mem::needs_drop;
 use core::time::Duration;
 
 use synod_time::Instant;
@@ -84,7 +85,7 @@ impl<K, V> Builder<K, V, Local> {
         let recycles = matches!(form.policy, Policy::Fifo | Policy::Lru) && rules.weigher.is_none();
         Ok(LocalCache {
             hasher: KeyHasher::new(rules.seed),
-            slab: Slab::new(),
+            slab: Slab::new(form.policy == Policy::S3Fifo),
             order: Order::new(form.policy, rules.capacity),
             timers: Timers::new(rules.time_to_idle),
             tickets: Tickets::default(),
@@ -104,19 +105,25 @@ impl<K: Hash + Eq, V> LocalCache<K, V> {
     }
 
     /// Returns the value of a live entry, and counts a hit or a miss. It removes nothing.
-    #[inline]
+    #[inline(always)] // A call would add a fifth to the instructions of a hit.
     pub fn get<Q: Hash + Eq + ?Sized>(&mut self, now: Instant, key: &Q) -> Option<&V>
     where
         K: Borrow<Q>,
     {
-        let entry = self.slab.find(self.hasher.hash(key), key);
-        let Some(entry) = entry.filter(|entry| self.timers.hit(now, entry.slot)) else {
+        let hash = self.hasher.hash(key);
+        let found = if self.is_plain {
+            self.slab.find_in_table(hash, key)
+        } else {
+            let found = self.slab.find(hash, key);
+            found.filter(|(slot, _)| self.timers.hit(now, *slot))
+        };
+        let Some((slot, value)) = found else {
             self.stats.misses += 1;
             return None;
         };
         self.stats.hits += 1;
-        self.order.hit(entry.slot);
-        Some(&entry.value)
+        self.order.hit(slot);
+        Some(value)
     }
 
     /// Returns the value as [`get`](Self::get) does, for a change in place. The entry keeps its
@@ -127,7 +134,7 @@ impl<K: Hash + Eq, V> LocalCache<K, V> {
     {
         self.get(now, key)?;
         let slot = self.revoke(key)?;
-        Some(&mut self.slab.get_mut(slot).value)
+        Some(self.slab.get_mut(slot).1)
     }
 
     /// Returns the value of a live entry, with no effect on the policy, the time-to-idle or the counters.
@@ -135,23 +142,22 @@ impl<K: Hash + Eq, V> LocalCache<K, V> {
     where
         K: Borrow<Q>,
     {
-        let entry = self.slab.find(self.hasher.hash(key), key)?;
-        (!self.timers.is_expired(now, entry.slot)).then_some(&entry.value)
+        let (slot, value) = self.slab.find(self.hasher.hash(key), key)?;
+        (!self.timers.is_expired(now, slot)).then_some(value)
     }
 
     /// Removes the expired entries, and returns the next victim of FIFO, LRU or LFU, with no effect
     /// on it. For S3-FIFO, it returns the first in the queue of new keys, or else in the main queue.
     pub fn peek_oldest(&mut self, now: Instant) -> Option<(&K, &V)> {
         self.remove_expired(now);
-        let entry = self.slab.get(self.order.oldest()?);
-        Some((&entry.key, &entry.value))
+        self.slab.get(self.order.oldest()?)
     }
 
     /// Returns the live entries, in no particular order, with no effect on them.
     pub fn iter(&self, now: Instant) -> impl Iterator<Item = (&K, &V)> {
         let entries = self.slab.iter();
-        let live = entries.filter(move |entry| !self.timers.is_expired(now, entry.slot));
-        live.map(|entry| (&entry.key, &entry.value))
+        let live = entries.filter(move |(slot, _)| !self.timers.is_expired(now, *slot));
+        live.map(|(_, entry)| entry)
     }
 
     /// Stores a value, and removes other entries until it fits. A load of this key that began earlier stores nothing.
@@ -163,7 +169,7 @@ impl<K: Hash + Eq, V> LocalCache<K, V> {
     pub fn insert(&mut self, now: Instant, key: K, value: V) -> Result<(), TooHeavy> {
         let hash = self.hasher.hash(&key);
         let is_full = self.weight() == self.rules.capacity;
-        if self.is_plain && is_full && self.slab.find(hash, &key).is_none() {
+        if self.is_plain && is_full && self.slab.find_in_table(hash, &key).is_none() {
             self.tickets.revoke(hash);
             self.stats.evictions += 1;
             let slot = self.order.recycle();
@@ -245,16 +251,16 @@ impl<K: Hash + Eq, V> LocalCache<K, V> {
             self.notify();
             return None;
         }
-        Some(self.detach(slot).value)
+        Some(self.detach(slot).1)
     }
 
     /// Takes the entry that [`peek_oldest`](Self::peek_oldest) returns, as [`take`](Self::take) does.
     pub fn take_oldest(&mut self, now: Instant) -> Option<(K, V)> {
         self.remove_expired(now);
         let slot = self.order.oldest()?;
-        self.tickets.revoke(self.slab.hash(slot));
-        let Entry { key, value, .. } = self.detach(slot);
-        Some((key, value))
+        self.tickets
+            .revoke(self.hasher.hash(self.slab.get(slot)?.0));
+        Some(self.detach(slot))
     }
 
     /// Removes a group of entries, in one pass over all. No load that began earlier stores anything, since its value might
@@ -262,8 +268,8 @@ impl<K: Hash + Eq, V> LocalCache<K, V> {
     pub fn invalidate_if(&mut self, mut is_in_group: impl FnMut(&K, &V) -> bool) {
         self.tickets.revoke_all();
         let entries = self.slab.iter();
-        let group = entries.filter(|entry| is_in_group(&entry.key, &entry.value));
-        for slot in Vec::from_iter(group.map(|entry| entry.slot)) {
+        let group = entries.filter(|(_, (key, value))| is_in_group(key, value));
+        for slot in Vec::from_iter(group.map(|(slot, _)| slot)) {
             self.remove(slot, Cause::Invalidated);
         }
         self.notify();
@@ -307,13 +313,13 @@ impl<K: Hash + Eq, V> LocalCache<K, V> {
 
     /// Returns the number of entries, including expired ones that are not yet removed.
     #[must_use]
-    pub fn len(&self) -> usize {
+    pub const fn len(&self) -> usize {
         self.slab.len()
     }
 
     /// Returns whether [`len`](Self::len) is zero.
     #[must_use]
-    pub fn is_empty(&self) -> bool {
+    pub const fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
@@ -343,7 +349,7 @@ impl<K: Hash + Eq, V> LocalCache<K, V> {
         let lifetime = time.or_else(|| self.rules.lifetime(hash, &key, &value));
         let limit = lifetime.map(|time| born + time);
         let weight = self.rules.weigh(&key, &value, || self.rules.capacity);
-        let present = self.slab.find(hash, &key).map(|entry| entry.slot);
+        let present = self.slab.find(hash, &key).map(|(slot, _)| slot);
         self.tickets.revoke(hash);
         match weight {
             Ok(weight) if limit.is_none_or(|limit| now < limit) => {
@@ -376,11 +382,10 @@ impl<K: Hash + Eq, V> LocalCache<K, V> {
         let is_full = self.weight() == self.rules.capacity;
         if self.recycles && is_full && self.timers.expired(now).is_none() {
             let slot = self.order.recycle();
-            let victim = self.slab.exchange(hash, Entry { key, value, slot });
+            let (key, value) = self.slab.exchange(hash, Entry { key, value, slot });
             self.timers.stop(slot);
             self.stats.evictions += 1;
-            self.removed
-                .push((victim.key, victim.value, Cause::Evicted));
+            self.report(key, value, Cause::Evicted);
             return slot;
         }
 
@@ -395,8 +400,8 @@ impl<K: Hash + Eq, V> LocalCache<K, V> {
 
     fn replace(&mut self, now: Instant, entry: Entry<K, V>, weight: u64) -> Slot {
         let (slot, old_weight) = (entry.slot, self.slab.weight(entry.slot));
-        let old = self.slab.replace(entry, weight);
-        self.removed.push((old.key, old.value, Cause::Replaced));
+        let (key, value) = self.slab.replace(entry, weight);
+        self.report(key, value, Cause::Replaced);
         self.timers.stop(slot);
         if weight == old_weight {
             self.order.hit(slot);
@@ -432,19 +437,27 @@ impl<K: Hash + Eq, V> LocalCache<K, V> {
         if !planted!(TicketSurvivesInvalidation) {
             self.tickets.revoke(hash);
         }
-        self.slab.find(hash, key).map(|entry| entry.slot)
+        self.slab.find(hash, key).map(|(slot, _)| slot)
     }
 
     #[inline]
     fn remove(&mut self, slot: Slot, cause: Cause) {
-        let Entry { key, value, .. } = self.detach(slot);
+        let (key, value) = self.detach(slot);
         self.stats.evictions += u64::from(cause == Cause::Evicted);
         self.stats.expirations += u64::from(cause == Cause::Expired);
-        self.removed.push((key, value, cause));
+        self.report(key, value, cause);
+    }
+
+    /// Keeps a removed entry until the change is complete, unless it runs no code of the user.
+    #[inline]
+    fn report(&mut self, key: K, value: V, cause: Cause) {
+        if needs_drop::<(K, V)>() || self.rules.listener.is_some() {
+            self.removed.push((key, value, cause));
+        }
     }
 
     #[inline]
-    fn detach(&mut self, slot: Slot) -> Entry<K, V> {
+    fn detach(&mut self, slot: Slot) -> (K, V) {
         self.order.remove(slot, self.slab.weight(slot));
         self.timers.stop(slot);
         self.slab.remove(slot)
@@ -452,9 +465,11 @@ impl<K: Hash + Eq, V> LocalCache<K, V> {
 
     #[inline]
     fn notify(&mut self) {
-        self.rules.notify(self.removed.drain(..));
-        // One large invalidation must not leave a buffer of its size.
-        self.removed.shrink_to(16);
+        if !self.removed.is_empty() {
+            self.rules.notify(self.removed.drain(..));
+            // One large invalidation must not leave a buffer of its size.
+            self.removed.shrink_to(16);
+        }
     }
 }
 

@@ -38,7 +38,7 @@ impl<K: Hash + Eq, V> LruCache<K, V> {
     }
 
     /// Returns a value, and makes it the most recently used one.
-    #[inline]
+    #[inline(always)]
     pub fn get<Q: Hash + Eq + ?Sized>(&mut self, key: &Q) -> Option<&V>
     where
         K: Borrow<Q>,
@@ -102,13 +102,13 @@ impl<K: Hash + Eq, V> LruCache<K, V> {
 
     /// Returns the number of entries.
     #[must_use]
-    pub fn len(&self) -> usize {
+    pub const fn len(&self) -> usize {
         self.0.len()
     }
 
     /// Returns whether the cache has no entry.
     #[must_use]
-    pub fn is_empty(&self) -> bool {
+    pub const fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 }

@@ -84,7 +84,7 @@ impl Order {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     pub(super) fn admit(&mut self, queue: Queue, slot: Slot, weight: u64) {
         self.settle();
         match &mut self.state {
@@ -94,13 +94,13 @@ impl Order {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     pub(super) fn hit(&mut self, slot: Slot) {
         if self.is_lru && !planted!(LruIgnoresHits) {
             self.batch[self.batch_len % BATCH] = slot;
             self.batch_len += 1;
             if self.batch_len == BATCH {
-                self.settle();
+                self.apply_moves();
             }
             return;
         }
@@ -112,7 +112,7 @@ impl Order {
     }
 
     /// Takes a slot out of the order. Its hits stay until the slot is used for another key.
-    #[inline]
+    #[inline(always)]
     pub(super) fn remove(&mut self, slot: Slot, weight: u64) {
         self.settle();
         match &mut self.state {
@@ -155,7 +155,7 @@ impl Order {
     #[inline(always)]
     pub(super) fn recycle(&mut self) -> Slot {
         if self.batch_len > 0 {
-            self.settle();
+            self.apply_moves();
         }
         let next = self.queues.next(self.back);
         let victim = next.or_else(|| self.queues.front(Queue::Main));
@@ -165,6 +165,13 @@ impl Order {
 
     #[inline]
     fn settle(&mut self) {
+        if self.back != MAIN || self.batch_len > 0 {
+            self.apply_moves();
+        }
+    }
+
+    #[inline(never)]
+    fn apply_moves(&mut self) {
         if self.back != MAIN {
             self.queues.remove(MAIN);
             self.queues.insert_after(self.back, MAIN);

@@ -30,7 +30,7 @@ impl S3Fifo {
             marks: Vec::new(),
             main_weight: 0,
             main_share: main_share(capacity),
-            ghosts: Slab::new(),
+            ghosts: Slab::new(true),
             ghost_queue: Queues::new(),
         }
     }
@@ -41,6 +41,7 @@ impl S3Fifo {
     }
 
     /// Returns the queue for a new key, and forgets its ghost.
+    #[inline]
     pub(super) fn queue_for(&mut self, hash: u64) -> Queue {
         match self.ghosts.find_hash(hash) {
             Some(ghost) if !planted!(S3FifoIgnoresGhosts) => {
@@ -51,6 +52,7 @@ impl S3Fifo {
         }
     }
 
+    #[inline]
     pub(super) fn admit(&mut self, queues: &mut Queues, queue: Queue, slot: Slot, weight: u64) {
         slot.set(&mut self.marks, Mark { queue, hits: 0 });
         self.push(queues, slot, weight);
@@ -59,10 +61,11 @@ impl S3Fifo {
     #[inline]
     pub(super) fn hit(&mut self, slot: Slot) {
         let mark = &mut self.marks[slot.index()];
-        mark.hits = MAX_HITS.min(mark.hits + 1);
+        mark.hits += u8::from(mark.hits < MAX_HITS);
     }
 
     /// Appends a slot to the queue that its mark names.
+    #[inline]
     pub(super) fn push(&mut self, queues: &mut Queues, slot: Slot, weight: u64) {
         let queue = self.marks[slot.index()].queue;
         queues.push_back(queue, slot);
@@ -71,6 +74,7 @@ impl S3Fifo {
         }
     }
 
+    #[inline]
     pub(super) fn remove(&mut self, queues: &mut Queues, slot: Slot, weight: u64) {
         queues.remove(slot);
         if self.marks[slot.index()].queue == Queue::Main {
@@ -79,6 +83,7 @@ impl S3Fifo {
     }
 
     /// Returns the entry to evict, after it has moved the entries that get another round.
+    #[inline]
     pub(super) fn victim<K, V>(&mut self, queues: &mut Queues, slab: &Slab<K, V>) -> Option<Slot> {
         if self.main_weight <= self.main_share {
             while let Some(slot) = queues.front(Queue::Small) {
@@ -102,6 +107,7 @@ impl S3Fifo {
         }
     }
 
+    #[inline]
     fn add_ghost(&mut self, hash: u64, weight: u64) {
         if weight > self.main_share {
             return;
@@ -111,6 +117,7 @@ impl S3Fifo {
         self.ghost_queue.push_back(Queue::Main, ghost);
     }
 
+    #[inline]
     fn make_room_for_ghost(&mut self, weight: u64) {
         while !self.ghosts.has_room(weight, self.main_share)
             && let Some(oldest) = self.ghost_queue.front(Queue::Main)
@@ -119,6 +126,7 @@ impl S3Fifo {
         }
     }
 
+    #[inline(always)]
     fn remove_ghost(&mut self, ghost: Slot) {
         self.ghost_queue.remove(ghost);
         self.ghosts.remove(ghost);

@@ -6,9 +6,11 @@ use core::mem::replace;
 
 use hashbrown::HashTable;
 
+use super::dense::Dense;
+
 /// The most entries. Slots have 32 bits, and the queues need two numbers for themselves.
 const MAX_ENTRIES: usize = u32::MAX as usize - 2;
-const OCCUPIED: &str =
+pub(super) const OCCUPIED: &str =
     "slots come from the table, the queues or the timers, which have only occupied ones";
 
 /// The number of an entry, until its removal. The policy and the timers keep their data in arrays of their own under this
@@ -27,19 +29,20 @@ impl Slot {
 
     /// Writes to this slot's element of `column`, which grows if necessary.
     #[inline]
-    pub(crate) fn set<T: Clone + Default>(self, column: &mut Vec<T>, value: T) {
+    pub(crate) fn set<T: Default>(self, column: &mut Vec<T>, value: T) {
         if column.len() <= self.index() {
             self.extend(column);
         }
         column[self.index()] = value;
     }
 
-    fn extend<T: Clone + Default>(self, column: &mut Vec<T>) {
+    #[cold]
+    fn extend<T: Default>(self, column: &mut Vec<T>) {
         // A full cache grows no more, so doubling would waste up to half of each column for good.
         if column.capacity() <= self.index() {
-            column.reserve_exact(self.index() / 4 + self.index() + 1 - column.len());
+            column.reserve_exact(self.index() / 8 + self.index() + 1 - column.len());
         }
-        column.resize(self.index() + 1, T::default());
+        column.resize_with(self.index() + 1, T::default);
     }
 }
 
@@ -57,10 +60,14 @@ struct Header {
     bucket: usize,
 }
 
-/// Keys and values are in the table itself, which saves a hit one access to memory.
+/// Keys and values are in the table itself, which saves a hit one access to memory, or else in
+/// `dense`, which saves memory.
 pub(super) struct Slab<K, V> {
     table: HashTable<Entry<K, V>>,
     headers: Vec<Header>,
+    /// If it is present, `table` and `headers` stay empty.
+    dense: Option<Dense<K, V>>,
+    len: usize,
     /// The weights, less 1. It ends after the last slot that has had a weight above 1.
     extra_weights: Vec<u64>,
     free: Vec<Slot>,
@@ -68,39 +75,64 @@ pub(super) struct Slab<K, V> {
 }
 
 impl<K, V> Slab<K, V> {
-    pub(super) const fn new() -> Self {
+    pub(super) fn new(is_dense: bool) -> Self {
         Self {
             table: HashTable::new(),
             headers: Vec::new(),
+            dense: is_dense.then(Dense::new),
+            len: 0,
             extra_weights: Vec::new(),
             free: Vec::new(),
             total_weight: 0,
         }
     }
 
-    #[inline]
-    pub(super) fn find<Q: Eq + ?Sized>(&self, hash: u64, key: &Q) -> Option<&Entry<K, V>>
+    #[inline(always)]
+    pub(super) fn find<Q: Eq + ?Sized>(&self, hash: u64, key: &Q) -> Option<(Slot, &V)>
     where
         K: Borrow<Q>,
     {
-        self.table.find(hash, |entry| entry.key.borrow() == key)
+        match &self.dense {
+            Some(dense) => dense.find(hash, key),
+            None => self.find_in_table(hash, key),
+        }
     }
 
+    /// Returns what [`find`](Self::find) does, for a slab that is not dense.
+    #[inline(always)]
+    pub(super) fn find_in_table<Q: Eq + ?Sized>(&self, hash: u64, key: &Q) -> Option<(Slot, &V)>
+    where
+        K: Borrow<Q>,
+    {
+        let entry = self.table.find(hash, |entry| entry.key.borrow() == key)?;
+        Some((entry.slot, &entry.value))
+    }
+
+    /// Returns a slot with this hash, for a slab that is dense.
     #[inline]
     pub(super) fn find_hash(&self, hash: u64) -> Option<Slot> {
-        let entry = self.table.find(hash, |entry| self.hash(entry.slot) == hash);
-        entry.map(|entry| entry.slot)
+        self.dense.as_ref()?.find_hash(hash)
     }
 
-    pub(super) fn get(&self, slot: Slot) -> &Entry<K, V> {
-        let bucket = self.headers[slot.index()].bucket;
-        self.table.get_bucket(bucket).expect(OCCUPIED)
+    /// Returns the key and the value in a slot, unless it is free.
+    pub(super) fn get(&self, slot: Slot) -> Option<(&K, &V)> {
+        if let Some(dense) = &self.dense {
+            let (_, key, value) = dense.cells[slot.index()].as_ref()?;
+            return Some((key, value));
+        }
+        let entry = self.table.get_bucket(self.headers[slot.index()].bucket)?;
+        (entry.slot == slot).then_some((&entry.key, &entry.value))
     }
 
     #[inline]
-    pub(super) fn get_mut(&mut self, slot: Slot) -> &mut Entry<K, V> {
+    pub(super) fn get_mut(&mut self, slot: Slot) -> (&mut K, &mut V) {
+        if let Some(dense) = &mut self.dense {
+            let (_, key, value) = dense.cells[slot.index()].as_mut().expect(OCCUPIED);
+            return (key, value);
+        }
         let bucket = self.headers[slot.index()].bucket;
-        self.table.get_bucket_mut(bucket).expect(OCCUPIED)
+        let entry = self.table.get_bucket_mut(bucket).expect(OCCUPIED);
+        (&mut entry.key, &mut entry.value)
     }
 
     /// Returns whether one more entry of this weight stays within `capacity`.
@@ -112,20 +144,27 @@ impl<K, V> Slab<K, V> {
     /// Adds an entry whose key is not present.
     #[inline]
     pub(super) fn insert(&mut self, hash: u64, key: K, value: V, weight: u64) -> Slot {
-        let unused = Slot(self.headers.len() as u32).max(Slot::FIRST);
+        let unused = Slot(Slot::FIRST.0 + self.len as u32);
         let slot = self.free.pop().unwrap_or(unused);
-        let bucket = self.place(hash, Entry { key, value, slot });
-        slot.set(&mut self.headers, Header { hash, bucket });
+        let entry = Entry { key, value, slot };
+        if let Some(dense) = &mut self.dense {
+            dense.insert(hash, entry);
+        } else {
+            let bucket = self.place(hash, entry);
+            slot.set(&mut self.headers, Header { hash, bucket });
+        }
+        self.len += 1;
         self.add_weight(slot, weight);
         slot
     }
 
     /// Puts `entry` in its slot, and returns the earlier one, whose key is equal.
     #[inline]
-    pub(super) fn replace(&mut self, entry: Entry<K, V>, weight: u64) -> Entry<K, V> {
+    pub(super) fn replace(&mut self, entry: Entry<K, V>, weight: u64) -> (K, V) {
         self.total_weight -= self.weight(entry.slot);
         self.add_weight(entry.slot, weight);
-        replace(self.get_mut(entry.slot), entry)
+        let (key, value) = self.get_mut(entry.slot);
+        (replace(key, entry.key), replace(value, entry.value))
     }
 
     #[inline]
@@ -137,9 +176,9 @@ impl<K, V> Slab<K, V> {
     }
 
     /// Puts an entry whose key is not present in an occupied slot, and returns the earlier one. The
-    /// weight stays.
+    /// weight stays. The slab must not be dense.
     #[inline(always)]
-    pub(super) fn exchange(&mut self, hash: u64, entry: Entry<K, V>) -> Entry<K, V> {
+    pub(super) fn exchange(&mut self, hash: u64, entry: Entry<K, V>) -> (K, V) {
         let slot = entry.slot;
         let bucket = self.place(hash, entry);
         let header = &mut self.headers[slot.index()];
@@ -148,17 +187,22 @@ impl<K, V> Slab<K, V> {
         self.take(earlier)
     }
 
-    #[inline]
-    pub(super) fn remove(&mut self, slot: Slot) -> Entry<K, V> {
+    #[inline(always)]
+    pub(super) fn remove(&mut self, slot: Slot) -> (K, V) {
+        self.len -= 1;
         self.free.push(slot);
         self.total_weight -= self.weight(slot);
-        self.take(self.headers[slot.index()].bucket)
+        match &mut self.dense {
+            Some(dense) => dense.remove(slot),
+            None => self.take(self.headers[slot.index()].bucket),
+        }
     }
 
     #[inline(always)]
-    fn take(&mut self, bucket: usize) -> Entry<K, V> {
+    fn take(&mut self, bucket: usize) -> (K, V) {
         let entry = self.table.get_bucket_entry(bucket).ok();
-        entry.expect(OCCUPIED).remove().0
+        let (entry, _) = entry.expect(OCCUPIED).remove();
+        (entry.key, entry.value)
     }
 
     /// Adds an entry to the table, and returns its bucket.
@@ -183,9 +227,13 @@ impl<K, V> Slab<K, V> {
         }
     }
 
+    /// Returns a hash by which a dense slab finds the key of a slot.
     #[inline]
     pub(super) fn hash(&self, slot: Slot) -> u64 {
-        self.headers[slot.index()].hash
+        match &self.dense {
+            Some(dense) => dense.get(slot).0.get(),
+            None => self.headers[slot.index()].hash,
+        }
     }
 
     #[inline]
@@ -194,13 +242,15 @@ impl<K, V> Slab<K, V> {
     }
 
     /// Returns the entries in the order of their slots. The order of the table would tell clients about the hash function.
-    pub(super) fn iter(&self) -> impl Iterator<Item = &Entry<K, V>> {
-        let slots = self.headers.iter().zip((0..).map(Slot));
-        slots.filter_map(|(header, slot)| self.table.find(header.hash, |at| at.slot == slot))
+    pub(super) fn iter(&self) -> impl Iterator<Item = (Slot, (&K, &V))> {
+        let slots = (Slot::FIRST.0..=u32::MAX)
+            .map(Slot)
+            .take(self.len + self.free.len());
+        slots.filter_map(|slot| Some((slot, self.get(slot)?)))
     }
 
-    pub(super) fn len(&self) -> usize {
-        self.table.len()
+    pub(super) const fn len(&self) -> usize {
+        self.len
     }
 
     pub(super) const fn total_weight(&self) -> u64 {

@@ -42,8 +42,10 @@ impl Timers {
 
     #[inline]
     pub(super) fn stop(&mut self, slot: Slot) {
-        self.live.stop(slot);
-        self.idle.stop(slot);
+        if self.are_used {
+            self.live.stop(slot);
+            self.idle.stop(slot);
+        }
     }
 
     #[inline]
@@ -76,8 +78,11 @@ impl Timers {
     }
 
     /// Returns an entry that has expired, if there is any.
-    #[inline]
+    #[inline(always)]
     pub(super) fn expired(&self, now: Instant) -> Option<Slot> {
+        if !self.are_used {
+            return None;
+        }
         let (end, slot) = earlier(self.live.first(), self.idle.first())?;
         (now >= end).then_some(slot)
     }

@@ -315,6 +315,12 @@ fn run(policy: Policy, seed: u64) -> Result<(), String> {
         } else {
             check("removals", reported == removed)?;
         }
+        let mut listed = Vec::from_iter(cache.iter(now).map(|(key, value)| (*key, *value)));
+        let live = model.entries.iter().filter(|entry| model.is_live(entry));
+        let mut live = Vec::from_iter(live.map(|entry| (entry.key, entry.value)));
+        listed.sort_unstable();
+        live.sort_unstable();
+        check("reported entries", listed == live)?;
         let size = (model.entries.len(), model.weight(|_| true));
         check("size", (cache.len(), cache.weight()) == size)?;
         // If the first timer is exact, no insertion has to catch up with earlier hits.
