@@ -102,7 +102,8 @@ impl<K: Hash + Eq + Clone, V: Clone, C: Clock> Cache<K, V, C> {
         E: Display + Send + Sync + 'static,
         F: Future<Output = Result<V, E>> + Send + 'static,
     {
-        if let Some(found) = self.hit(accept, key) {
+        let hash = self.state.hasher.even_hash(key);
+        if let Some(found) = self.hit(accept, hash, key) {
             return Ok(found.value);
         }
         let start = |load: Load<'_, K, V, C>| {
@@ -117,7 +118,7 @@ impl<K: Hash + Eq + Clone, V: Clone, C: Clock> Cache<K, V, C> {
             stale.map_or(Right(loaded), |stale| Left(ready(Ok(stale))))
         };
         let key = key.to_owned();
-        let read = Read::new(&self.state, &key, accept);
+        let read = Read::new(&self.state, hash, &key, accept);
         Ok(read.run(start, self.clock()).await?.value)
     }
 
@@ -166,10 +167,11 @@ impl<K: Hash + Eq + Clone, V: Clone, C: Clock> Cache<K, V, C> {
         key: K,
         loader: impl FnOnce(K) -> F,
     ) -> Result<Found<V>, LoadError<E>> {
-        if let Some(found) = self.hit(accept, &key) {
+        let hash = self.state.hasher.even_hash(&key);
+        if let Some(found) = self.hit(accept, hash, &key) {
             return Ok(found);
         }
-        let read = Read::new(&self.state, &key, accept);
+        let read = Read::new(&self.state, hash, &key, accept);
         let clock = self.clock();
         let start = |load: _| {
             let work = loader(Load::key(&load));
@@ -191,11 +193,12 @@ impl<K: Hash + Eq + Clone, V: Clone, C: TimeSource> Cache<K, V, C> {
         key: K,
         loader: impl FnOnce(K) -> Result<V, E>,
     ) -> Result<V, LoadError<E>> {
-        if let Some(found) = self.hit(Accept::Cached, &key) {
+        let hash = self.state.hasher.even_hash(&key);
+        if let Some(found) = self.hit(Accept::Cached, hash, &key) {
             return Ok(found.value);
         }
         let parker = Parker::new(self.clock());
-        let read = Read::new(&self.state, &key, Accept::Cached);
+        let read = Read::new(&self.state, hash, &key, Accept::Cached);
         let start = |load: _| {
             let work = ready(loader(Load::key(&load)));
             Load::run(load, work, &parker, None)
@@ -218,7 +221,7 @@ impl<K: Hash + Eq + Clone, V: Clone, C: TimeSource> Cache<K, V, C> {
     where
         K: Borrow<Q>,
     {
-        self.state.lookup(key)
+        self.state.lookup(self.state.hasher.even_hash(key), key)
     }
 
     /// Returns clones of the live entries, in no particular order, with no effect on them.
@@ -428,7 +431,7 @@ impl<K: Hash + Eq + Clone, V: Clone, C: TimeSource> Cache<K, V, C> {
 
     /// Returns a fresh entry, if the read accepts one.
     #[inline]
-    fn hit<Q: Hash + Eq + ?Sized>(&self, accept: Accept, key: &Q) -> Option<Found<V>>
+    fn hit<Q: Eq + ?Sized>(&self, accept: Accept, hash: u64, key: &Q) -> Option<Found<V>>
     where
         K: Borrow<Q>,
     {
@@ -436,7 +439,7 @@ impl<K: Hash + Eq + Clone, V: Clone, C: TimeSource> Cache<K, V, C> {
             self.state.counters.add(Counter::Misses);
             return None;
         }
-        self.lookup(key).filter(|found| !found.is_stale)
+        self.state.lookup(hash, key).filter(|found| !found.is_stale)
     }
 
     fn of_shards<T>(&self, measure: fn(&Entries<K, V>) -> T) -> impl Iterator<Item = T> {

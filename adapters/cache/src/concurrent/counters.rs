@@ -1,6 +1,7 @@
 //! Counters that threads increase without sharing a cache line.
 
 use alloc::boxed::Box;
+use core::cell::Cell;
 use core::sync::atomic::Ordering::{AcqRel, Acquire, Relaxed, Release};
 use core::sync::atomic::{AtomicU32, AtomicU64, AtomicUsize};
 
@@ -11,6 +12,12 @@ const OWN_ROWS: usize = u32::BITS as usize;
 
 /// A bit for each of the own rows that a thread has.
 static TAKEN: AtomicU32 = AtomicU32::new(0);
+
+std::thread_local! {
+    static OWNER: RowNumber = RowNumber::take();
+    /// A copy of the number in `OWNER` while that exists. A read of it needs no test of its state.
+    static ROW: Cell<usize> = const { Cell::new(OWN_ROWS) };
+}
 
 #[derive(Clone, Copy)]
 pub(super) enum Counter {
@@ -38,18 +45,22 @@ pub(super) struct Counters {
 impl Counters {
     #[inline]
     pub(super) fn add(&self, counter: Counter) {
-        std::thread_local! {
-            static ROW: RowNumber = RowNumber::take();
-        }
-        // The destructor of another thread-local value may use the cache after `ROW` has ended.
-        let number = ROW.try_with(|row| row.0).unwrap_or(OWN_ROWS);
+        let number = ROW.get();
         if let Some(row) = self.own.get(number) {
             // With one writer, the addition need not be atomic, which would slow each hit down.
             let count = &row.0[counter as usize];
             count.store(count.load(Relaxed) + 1, Relaxed);
         } else {
-            self.shared[number % OWN_ROWS].0[counter as usize].fetch_add(1, Relaxed);
+            self.add_shared(counter);
         }
+    }
+
+    #[cold]
+    fn add_shared(&self, counter: Counter) {
+        // The destructor of another thread-local value may use the cache after `OWNER` has ended.
+        let number = OWNER.try_with(|owner| owner.0).unwrap_or(OWN_ROWS);
+        ROW.set(number);
+        self.shared[number % OWN_ROWS].0[counter as usize].fetch_add(1, Relaxed);
     }
 
     pub(super) fn stats(&self) -> Stats {
@@ -87,6 +98,7 @@ impl RowNumber {
 
 impl Drop for RowNumber {
     fn drop(&mut self) {
+        ROW.set(OWN_ROWS);
         if self.0 < OWN_ROWS {
             TAKEN.fetch_and(!(1 << self.0), Release);
         }

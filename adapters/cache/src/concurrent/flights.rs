@@ -11,7 +11,7 @@ use futures::future::Shared;
 use hashbrown::HashTable;
 use synod_time::Instant;
 
-/// One load. Loads that begin later have greater numbers.
+/// One load. Loads of the same shard that begin later have greater numbers.
 #[derive(Clone, Copy)]
 pub(super) struct Flight {
     pub(super) number: u64,
@@ -37,6 +37,8 @@ pub(super) struct Flights<K, V> {
     /// The channels by the number of their load, which removes its own, also after a revocation.
     /// The first waiter makes the channel, so a load without waiters allocates nothing.
     joined: BTreeMap<u64, (Waiters<V>, Awaited<V>)>,
+    /// The number of the next load.
+    pub(super) begun: u64,
 }
 
 impl<K: Eq, V> Flights<K, V> {
@@ -44,9 +46,11 @@ impl<K: Eq, V> Flights<K, V> {
         Self {
             valid: HashTable::new(),
             joined: BTreeMap::new(),
+            begun: 0,
         }
     }
 
+    #[inline]
     pub(super) fn find(&self, hash: u64, key: &K) -> Option<Flight> {
         let (_, _, flight) = self.valid.find(hash, |(_, of, _)| of == key)?;
         Some(*flight)
@@ -56,12 +60,14 @@ impl<K: Eq, V> Flights<K, V> {
         self.valid.iter().map(|(_, key, _)| key)
     }
 
-    /// Adds a flight, in place of one that has passed its deadline.
-    pub(super) fn insert(&mut self, hash: u64, key: K, flight: Flight) {
-        let earlier = self
-            .valid
-            .entry(hash, |(_, of, _)| *of == key, |(hash, ..)| *hash);
-        earlier.insert((hash, key, flight));
+    /// Adds a flight for a key that has none, and returns its number.
+    #[inline]
+    pub(super) fn begin(&mut self, hash: u64, key: K, deadline: Instant) -> u64 {
+        let number = self.begun;
+        self.begun += 1;
+        let flight = (hash, key, Flight { number, deadline });
+        self.valid.insert_unique(hash, flight, |(hash, ..)| *hash);
+        number
     }
 
     /// Removes the flight of a key. Its waiters still get its outcome: their calls began before this one.
@@ -70,7 +76,9 @@ impl<K: Eq, V> Flights<K, V> {
     where
         K: Borrow<Q>,
     {
-        if let Ok(flight) = self.valid.find_entry(hash, |(_, of, _)| of.borrow() == key) {
+        if !self.valid.is_empty()
+            && let Ok(flight) = self.valid.find_entry(hash, |(_, of, _)| of.borrow() == key)
+        {
             flight.remove();
         }
     }

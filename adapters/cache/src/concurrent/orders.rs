@@ -40,10 +40,16 @@ impl Orders {
         self.hashes.is_empty()
     }
 
+    /// Returns whether an entry belongs in any order.
+    #[inline]
+    pub(super) fn apply_to<V>(&self, entry: &Entry<V>) -> bool {
+        entry.ages() || self.is_lru()
+    }
+
     /// Puts a new entry into the orders that apply to it.
     #[inline]
     pub(super) fn add<V>(&mut self, hash: u64, entry: &mut Entry<V>) {
-        if (entry.ages() || self.is_lru())
+        if self.apply_to(entry)
             && let Ok(unused) = u32::try_from(self.hashes.len())
         {
             let unused = Slot(unused).max(Slot::FIRST);

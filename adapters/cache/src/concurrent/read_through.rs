@@ -3,7 +3,7 @@
 use alloc::borrow::Cow;
 use alloc::sync::Arc;
 use core::hash::Hash;
-use core::sync::atomic::Ordering::{Relaxed, SeqCst};
+use core::sync::atomic::Ordering::Relaxed;
 
 use synod_time::{Clock, Instant, TimeSource, timeout_at};
 
@@ -43,7 +43,7 @@ pub(super) struct Read<'a, K, V, C> {
     key: &'a K,
     began: Instant,
     deadline: Instant,
-    /// The number of the first load that begins after this call.
+    /// The number of the first load that begins after the first step of this call.
     first_later_load: u64,
 }
 
@@ -55,12 +55,18 @@ enum Step<'a, K: Hash + Eq + Clone, V: Clone, C: TimeSource, E> {
 }
 
 impl<'a, K: Hash + Eq + Clone, V: Clone, C: TimeSource> Read<'a, K, V, C> {
-    pub(super) fn new(state: &'a Arc<State<K, V, C>>, key: &'a K, accept: Accept) -> Self {
+    #[inline]
+    pub(super) fn new(
+        state: &'a Arc<State<K, V, C>>,
+        hash: u64,
+        key: &'a K,
+        accept: Accept,
+    ) -> Self {
         let (began, timeout) = (state.clock.read(), state.settings.load_timeout);
         Self {
             state,
             accept,
-            hash: state.hasher.even_hash(key),
+            hash,
             key,
             began,
             deadline: if planted!(WaiterHasNoDeadline) {
@@ -68,7 +74,7 @@ impl<'a, K: Hash + Eq + Clone, V: Clone, C: TimeSource> Read<'a, K, V, C> {
             } else {
                 began + timeout + timeout
             },
-            first_later_load: state.loads.begun.load(SeqCst),
+            first_later_load: u64::MAX,
         }
     }
 
@@ -78,15 +84,11 @@ impl<'a, K: Hash + Eq + Clone, V: Clone, C: TimeSource> Read<'a, K, V, C> {
         E: Send + Sync + 'static,
         F: Future<Output = Result<V, LoadError<E>>>,
     >(
-        self,
+        mut self,
         start: impl FnOnce(Load<'a, K, V, C>) -> F,
         clock: &impl Clock,
     ) -> Result<Found<V>, LoadError<E>> {
-        let found = |now| {
-            let shard = self.state.read(self.state.shard(self.hash))?;
-            Some(self.cached(&shard, now)?.found(now))
-        };
-        let earlier_hit = planted!(FailedRefreshReturnsEarlierHit).then(|| found(self.began));
+        let earlier_hit = planted!(FailedRefreshReturnsEarlierHit).then(|| self.found(self.began));
         let mut now = self.began;
         let result = loop {
             match self.step(now) {
@@ -108,19 +110,20 @@ impl<'a, K: Hash + Eq + Clone, V: Clone, C: TimeSource> Read<'a, K, V, C> {
         };
         // A stale entry is read again after a failed refresh, since it may have expired or been
         // invalidated meanwhile.
-        let stale = || earlier_hit.unwrap_or_else(|| found(clock.now()));
+        let stale = || earlier_hit.unwrap_or_else(|| self.found(clock.now()));
         let is_stale = false;
         let fresh = result.map(|value| Found { value, is_stale });
         fresh.or_else(|error| stale().ok_or(error))
     }
 
-    fn step<E>(&self, now: Instant) -> Step<'a, K, V, C, E> {
+    fn step<E>(&mut self, now: Instant) -> Step<'a, K, V, C, E> {
         let Self { state, hash, .. } = *self;
         let settings = &state.settings;
         let mut shard = state.write(state.shard(hash));
-        let flight = shard.flights.find(hash, self.key);
-        let is_overdue = flight.is_some_and(|flight| now >= flight.deadline);
-        let flight = flight.filter(|_| !is_overdue && !planted!(EveryCallerLoads));
+        self.first_later_load = self.first_later_load.min(shard.flights.begun);
+        let earlier = shard.flights.find(hash, self.key);
+        let is_overdue = earlier.is_some_and(|flight| now >= flight.deadline);
+        let flight = earlier.filter(|_| !is_overdue && !planted!(EveryCallerLoads));
         // Read again under the lock: a load may have stored its value and left since the miss.
         let stale = match (self.cached(&shard, now), flight) {
             (Some(entry), None) if !entry.is_due(now) => return Step::Return(entry.found(now)),
@@ -142,23 +145,26 @@ impl<'a, K: Hash + Eq + Clone, V: Clone, C: TimeSource> Read<'a, K, V, C> {
             return Step::Fail(Busy(settings.max_loads));
         }
         state.counters.add(Counter::Loads);
-        // The flight exists before the loader is called, so each later invalidation revokes it.
-        let flight = Flight {
-            number: state.loads.begun.fetch_add(1, SeqCst),
-            deadline: now + settings.load_timeout,
-        };
-        let load = Load {
+        if earlier.is_some() {
+            shard.flights.revoke(hash, self.key);
+        }
+        let deadline = now + settings.load_timeout;
+        Step::Load(Load {
             state: Cow::Borrowed(state),
             hash,
             key: Cow::Borrowed(self.key),
-            number: flight.number,
+            // The flight exists before the loader is called, so each later invalidation revokes it.
+            number: shard.flights.begin(hash, self.key.clone(), deadline),
             began: now,
-            deadline: flight.deadline.min(self.deadline),
+            deadline: deadline.min(self.deadline),
             stale,
             has_ended: false,
-        };
-        shard.flights.insert(hash, self.key.clone(), flight);
-        Step::Load(load)
+        })
+    }
+
+    fn found(&self, now: Instant) -> Option<Found<V>> {
+        let shard = self.state.read(self.state.shard(self.hash))?;
+        Some(self.cached(&shard, now)?.found(now))
     }
 
     /// Returns the live entry, if this call accepts it, with no effect on the entry.

@@ -116,18 +116,23 @@ impl<K: Eq + Clone, V> Shard<K, V> {
             removed.last = self.remove_if(hash, &key, |_| true);
             return;
         };
-        if !self.orders.are_unused() && self.orders.timers.first().is_some() {
-            self.reclaim(now.unwrap_or_else(|| clock.read()), entry.weight(), removed);
+        removed.now = now;
+        if self.orders.are_unused() && !self.orders.apply_to(&entry) {
+            return (self.entries).insert_with_lifecycle(Hashed { hash, key }, entry, removed);
+        }
+        if let Some((first_end, _)) = self.orders.timers.first() {
+            let now = *removed.now.get_or_insert_with(|| clock.read());
+            if now >= first_end {
+                self.reclaim(now, entry.weight(), removed);
+            }
         }
         self.orders.add(hash, &mut entry);
         (self.entries).insert_with_lifecycle(Hashed { hash, key }, entry, removed);
-        if !self.orders.are_unused() {
-            for (_, entry, _) in removed.earlier.iter_mut().chain(&mut removed.last) {
-                self.orders.remove(entry);
-            }
-            if self.orders.is_lru() {
-                self.trim(removed);
-            }
+        for (_, entry, _) in removed.earlier.iter_mut().chain(&mut removed.last) {
+            self.orders.remove(entry);
+        }
+        if self.orders.is_lru() {
+            self.trim(removed);
         }
     }
 
@@ -223,6 +228,8 @@ pub(super) fn max_weight(capacity: u64) -> u64 {
 pub(super) struct Removed<K, V> {
     pub(super) earlier: Vec<(K, Entry<V>, Cause)>,
     pub(super) last: Option<(K, Entry<V>, Cause)>,
+    /// The time of the change, if it has read the clock.
+    pub(super) now: Option<Instant>,
     next_cause: Cause,
     /// Whether `quick_cache` has made this list, and will drop it.
     is_unread: bool,
@@ -251,6 +258,7 @@ impl<K, V> Default for Removed<K, V> {
         Self {
             earlier: Vec::new(),
             last: None,
+            now: None,
             next_cause: Cause::Replaced,
             is_unread: true,
         }

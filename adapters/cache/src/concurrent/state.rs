@@ -42,11 +42,10 @@ pub(super) struct State<K, V, C> {
     pub(super) counters: Counters,
 }
 
-/// Each load writes these numbers, so they are apart from the fields that hits read.
+/// Each load writes to this, so it is apart from the fields that hits read.
 #[derive(Default)]
 #[repr(align(128))]
 pub(super) struct Loads {
-    pub(super) begun: AtomicU64,
     pub(super) running: AtomicUsize,
     /// Whether the last task has ended with its handle.
     pub(super) loses_tasks: Arc<AtomicBool>,
@@ -113,11 +112,10 @@ impl<K: Hash + Eq + Clone, V: Clone, C: TimeSource> State<K, V, C> {
 
     /// Returns a live entry, and counts a hit or a miss.
     #[inline]
-    pub(super) fn lookup<Q: Hash + Eq + ?Sized>(&self, key: &Q) -> Option<Found<V>>
+    pub(super) fn lookup<Q: Eq + ?Sized>(&self, hash: u64, key: &Q) -> Option<Found<V>>
     where
         K: Borrow<Q>,
     {
-        let hash = self.hasher.even_hash(key);
         let shard = self.read(self.shard(hash));
         let probe = Probe { hash, key };
         let found = shard
@@ -333,22 +331,35 @@ impl<K: Hash + Eq + Clone, V: Clone, C: TimeSource> State<K, V, C> {
     #[inline]
     pub(super) fn notify_put(&self, mut removed: Removed<K, V>) {
         if removed.earlier.is_empty() {
-            self.notify(removed.last);
+            self.notify_at(removed.now, removed.last);
         } else {
             removed.earlier.extend(removed.last);
-            self.notify(removed.earlier);
+            self.notify_at(removed.now, removed.earlier);
         }
     }
 
     /// Counts removed entries, and passes them to the listener. The caller holds no lock.
     #[inline]
-    pub(super) fn notify<R>(&self, mut removed: R)
+    pub(super) fn notify<R>(&self, removed: R)
+    where
+        R: IntoIterator<Item = (K, Entry<V>, Cause)>,
+        for<'a> &'a mut R: IntoIterator<Item = &'a mut (K, Entry<V>, Cause)>,
+    {
+        self.notify_at(None, removed);
+    }
+
+    /// Reads the clock at most once, and only if `now` is missing.
+    #[inline(always)]
+    fn notify_at<R>(&self, mut now: Option<Instant>, mut removed: R)
     where
         R: IntoIterator<Item = (K, Entry<V>, Cause)>,
         for<'a> &'a mut R: IntoIterator<Item = &'a mut (K, Entry<V>, Cause)>,
     {
         for (_, entry, cause) in &mut removed {
-            if *cause != Cause::Expired && !self.is_live(entry) {
+            if *cause != Cause::Expired
+                && entry.ages()
+                && entry.is_expired(*now.get_or_insert_with(|| self.clock.read()))
+            {
                 *cause = Cause::Expired;
             }
             match cause {

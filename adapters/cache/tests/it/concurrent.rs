@@ -176,7 +176,7 @@ fn iter_and_take_return_only_live_entries() {
 }
 
 #[test]
-fn the_clock_is_read_once_for_a_load_and_never_for_an_update_without_expiry() {
+fn the_clock_is_read_once_for_a_load_or_an_insertion_and_never_for_an_update_without_expiry() {
     struct Counting(Arc<AtomicU64>);
 
     impl synod_cache::TimeSource for Counting {
@@ -193,6 +193,8 @@ fn the_clock_is_read_once_for_a_load_and_never_for_an_update_without_expiry() {
     assert_eq!(cache.get_or_load_blocking(1, Ok::<_, ()>), Ok(1));
     assert_eq!(cache.update(1, |value| Some(value? + 1)), Ok(Some(2)));
     assert_eq!(readings.load(SeqCst), 1);
+    (2..22).for_each(|key| cache.insert_for(key, key, CENTURY).unwrap());
+    assert_eq!(readings.load(SeqCst), 21);
 }
 
 #[test]
