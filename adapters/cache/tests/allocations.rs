@@ -13,7 +13,8 @@ static HEAP: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
 
 fn main() {
     a_load_without_waiters_allocates_nothing();
-    the_default_policy_keeps_its_bookkeeping_small();
+    the_default_policy_keeps_its_bookkeeping_small(0_u64, 165);
+    the_default_policy_keeps_its_bookkeeping_small([0_u64; 3], 110);
 }
 
 fn a_load_without_waiters_allocates_nothing() {
@@ -31,11 +32,11 @@ fn a_load_without_waiters_allocates_nothing() {
     assert_eq!(region.change().allocations, 0);
 }
 
-fn the_default_policy_keeps_its_bookkeeping_small() {
+fn the_default_policy_keeps_its_bookkeeping_small<V: Copy>(value: V, limit: usize) {
     let region = Region::new(HEAP);
     let mut cache = LocalCache::builder(5000).seed(1).build().unwrap();
-    (0..50_000_u64).for_each(|key| cache.insert(Instant::START, key, key).unwrap());
+    (0..50_000_u64).for_each(|key| cache.insert(Instant::START, key, value).unwrap());
     let change = region.change();
     let bytes = (change.bytes_allocated - change.bytes_deallocated) / cache.len();
-    assert!(bytes <= 90, "{bytes} bytes for each entry");
+    assert!(bytes <= limit, "{bytes} bytes for each entry");
 }

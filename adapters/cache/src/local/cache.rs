@@ -83,10 +83,12 @@ impl<K, V> Builder<K, V, Local> {
         let Self { rules, form } = self;
         rules.check()?;
         let recycles = matches!(form.policy, Policy::Fifo | Policy::Lru) && rules.weigher.is_none();
+        // Empty buckets waste little room for small entries, whose hits gain most from the table.
+        let is_dense = form.policy == Policy::S3Fifo && size_of::<(K, V)>() > 16;
         Ok(LocalCache {
             hasher: KeyHasher::new(rules.seed),
-            slab: Slab::new(form.policy == Policy::S3Fifo),
-            order: Order::new(form.policy, rules.capacity),
+            slab: Slab::new(is_dense),
+            order: Order::new(form.policy, rules.capacity, is_dense),
             timers: Timers::new(rules.time_to_idle),
             tickets: Tickets::default(),
             stats: Stats::default(),

@@ -61,7 +61,7 @@ impl<K, V> Dense<K, V> {
     pub(super) fn remove(&mut self, slot: Slot) -> (K, V) {
         let (hash, key, value) = self.cells[slot.index()].take().expect(OCCUPIED);
         let bucket = self.table.find_entry(hash.get(), |of| *of == slot);
-        bucket.ok().expect(OCCUPIED).remove();
+        bucket.expect(OCCUPIED).remove();
         (key, value)
     }
 }

@@ -52,12 +52,12 @@ enum State {
 }
 
 impl Order {
-    pub(super) fn new(policy: Policy, capacity: u64) -> Self {
+    pub(super) fn new(policy: Policy, capacity: u64, is_dense: bool) -> Self {
         let state = match policy {
             Policy::Fifo => State::Fifo,
             Policy::Lru => State::Lru,
             Policy::Lfu => State::Lfu(Lfu::default()),
-            Policy::S3Fifo => State::S3Fifo(S3Fifo::new(capacity)),
+            Policy::S3Fifo => State::S3Fifo(S3Fifo::new(capacity, is_dense)),
         };
         Self {
             queues: Queues::new(),

@@ -25,12 +25,12 @@ pub(super) struct S3Fifo {
 }
 
 impl S3Fifo {
-    pub(super) fn new(capacity: u64) -> Self {
+    pub(super) fn new(capacity: u64, is_dense: bool) -> Self {
         Self {
             marks: Vec::new(),
             main_weight: 0,
             main_share: main_share(capacity),
-            ghosts: Slab::new(true),
+            ghosts: Slab::new(is_dense),
             ghost_queue: Queues::new(),
         }
     }

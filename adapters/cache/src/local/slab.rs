@@ -108,10 +108,13 @@ impl<K, V> Slab<K, V> {
         Some((entry.slot, &entry.value))
     }
 
-    /// Returns a slot with this hash, for a slab that is dense.
     #[inline]
     pub(super) fn find_hash(&self, hash: u64) -> Option<Slot> {
-        self.dense.as_ref()?.find_hash(hash)
+        if let Some(dense) = &self.dense {
+            return dense.find_hash(hash);
+        }
+        let has_hash = |entry: &Entry<K, V>| self.headers[entry.slot.index()].hash == hash;
+        Some(self.table.find(hash, has_hash)?.slot)
     }
 
     /// Returns the key and the value in a slot, unless it is free.
@@ -227,7 +230,7 @@ impl<K, V> Slab<K, V> {
         }
     }
 
-    /// Returns a hash by which a dense slab finds the key of a slot.
+    /// Returns a hash by which a slab of the same layout finds the key of a slot.
     #[inline]
     pub(super) fn hash(&self, slot: Slot) -> u64 {
         match &self.dense {

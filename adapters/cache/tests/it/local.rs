@@ -131,6 +131,34 @@ fn f7_jitter_spreads_expiry_and_never_extends_it() {
     assert_ne!(expiries(builder(400)), expiries(builder(400)));
 }
 
+/// The default policy has another layout for large entries. `model.rs` checks that of small ones.
+#[test]
+fn f2_large_entries_stay_as_long_as_small_ones() {
+    for seed in synod_testkit::seeds::fresh(10) {
+        let mut random = Rng::new(seed);
+        let mut small = build(builder(30).weigher(|_, value| value % 4));
+        let large = LocalCache::<u64, [u64; 3]>::builder(30);
+        let mut large = large.weigher(|_, value| value[0] % 4).build().unwrap();
+        for step in 0..1000 {
+            let (now, key) = (at(step), random.below(50));
+            match random.below(20) {
+                0 => assert_eq!(small.take(now, &key), large.take(now, &key).map(|it| it[0])),
+                1 => assert_eq!(
+                    small.take_oldest(now),
+                    large.take_oldest(now).map(|(key, it)| (key, it[0]))
+                ),
+                2..11 => assert_eq!(small.get(now, &key), large.get(now, &key).map(|it| &it[0])),
+                _ => {
+                    small.insert_for(now, key, step, ms(key * 9)).unwrap();
+                    large.insert_for(now, key, [step; 3], ms(key * 9)).unwrap();
+                }
+            }
+            let entries = large.iter(now).map(|(key, value)| (key, &value[0]));
+            assert!(small.iter(now).eq(entries), "seed {seed}, step {step}");
+        }
+    }
+}
+
 /// The caches of `model.rs` are too small for a deep heap of timers.
 #[test]
 fn f3_many_different_lifetimes_end_in_their_order() {
