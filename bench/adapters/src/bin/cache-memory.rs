@@ -22,6 +22,15 @@ fn main() {
         weigh(plain, "quick_cache", size, quick, |cache, key| {
             cache.insert(key, 0_u64)
         });
+        let numbers = "one owner, numbers";
+        let ours = || LocalCache::builder(capacity).build().expect(VALID);
+        weigh(numbers, "synod", size, ours, |cache, [key, ..]| {
+            _ = cache.insert(Instant::START, key, 0_u64);
+        });
+        let quick = || quick_cache::unsync::Cache::new(size);
+        weigh(numbers, "quick_cache", size, quick, |cache, [key, ..]| {
+            cache.insert(key, 0_u64)
+        });
         let ours = || LruCache::new(capacity);
         weigh(lru, "synod", size, ours, |cache, key| {
             cache.insert(key, 0_u64)

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use foldhash::fast::RandomState;
 use schnellru::{ByLength, LruMap};
-use synod_cache::{Cache, Instant, LocalCache, LruCache, Policy};
+use synod_cache::{Builder, Cache, Instant, Local, LocalCache, LruCache, Policy};
 
 const HOUR: Duration = Duration::from_hours(1);
 pub(crate) const VALID: &str = "the settings are valid";
@@ -76,16 +76,39 @@ fn shared<T: Clone + Send + 'static>(
     })
 }
 
-pub(crate) fn plain(capacity: u64) -> Vec<Contender> {
+fn local(settings: Builder<u64, u64, Local>) -> Box<dyn Loops> {
     let now = black_box(Instant::START);
-    let builder = |policy| LocalCache::<u64, u64>::builder(capacity).policy(policy);
-    let ours = |cache: Result<LocalCache<u64, u64>, _>| {
-        owned(
-            cache.expect(VALID),
-            move |cache, key| cache.get(now, &key).copied(),
-            move |cache, key| _ = cache.insert(now, key, key),
-        )
-    };
+    owned(
+        settings.build().expect(VALID),
+        move |cache, key| cache.get(now, &key).copied(),
+        move |cache, key| _ = cache.insert(now, key, key),
+    )
+}
+
+fn quick(capacity: u64) -> Box<dyn Loops> {
+    owned(
+        quick_cache::unsync::Cache::new(capacity as usize),
+        |cache, key| cache.get(&key).copied(),
+        |cache, key| cache.insert(key, key),
+    )
+}
+
+pub(crate) fn settings(capacity: u64) -> Vec<Contender> {
+    let builder = || LocalCache::builder(capacity);
+    let expiring = || builder().time_to_live(HOUR);
+    let weighted = LocalCache::builder(capacity * 2).weigher(|_, _| 2);
+    vec![
+        ("synod", local(builder())),
+        ("quick_cache", quick(capacity)),
+        ("synod, weights", local(weighted)),
+        ("synod, TTL", local(expiring())),
+        ("synod, TTL, jitter", local(expiring().jitter_percent(10))),
+        ("synod, time-to-idle", local(builder().time_to_idle(HOUR))),
+    ]
+}
+
+pub(crate) fn plain(capacity: u64) -> Vec<Contender> {
+    let builder = |policy| LocalCache::builder(capacity).policy(policy);
     let plain_lru = owned(
         LruCache::new(capacity),
         |cache, key| cache.get(&key).copied(),
@@ -93,11 +116,6 @@ pub(crate) fn plain(capacity: u64) -> Vec<Contender> {
     );
     let length = ByLength::new(capacity as u32);
     let size = NonZeroUsize::new(capacity as usize).expect(VALID);
-    let quick = owned(
-        quick_cache::unsync::Cache::new(capacity as usize),
-        |cache, key| cache.get(&key).copied(),
-        |cache, key| cache.insert(key, key),
-    );
     vec![
         ("synod, LRU", plain_lru),
         ("schnellru", schnellru(LruMap::new(length))),
@@ -107,14 +125,14 @@ pub(crate) fn plain(capacity: u64) -> Vec<Contender> {
         ),
         ("lru", lru(lru::LruCache::new(size))),
         ("lru, sparse", lru(lru::LruCache::sparse(size))),
-        ("quick_cache", quick),
+        ("quick_cache", quick(capacity)),
         (
             "synod, LRU, TTL",
-            ours(builder(Policy::Lru).time_to_live(HOUR).build()),
+            local(builder(Policy::Lru).time_to_live(HOUR)),
         ),
-        ("synod, FIFO", ours(builder(Policy::Fifo).build())),
-        ("synod, S3-FIFO", ours(builder(Policy::S3Fifo).build())),
-        ("synod, LFU", ours(builder(Policy::Lfu).build())),
+        ("synod, FIFO", local(builder(Policy::Fifo))),
+        ("synod, S3-FIFO", local(builder(Policy::S3Fifo))),
+        ("synod, LFU", local(builder(Policy::Lfu))),
     ]
 }
 
@@ -136,8 +154,15 @@ fn lru(cache: lru::LruCache<u64, u64>) -> Box<dyn Loops> {
     )
 }
 
+/// `moka` would take most of the time of a run.
+pub(crate) fn without_moka(capacity: u64) -> Vec<Contender> {
+    let mut caches = concurrent(capacity);
+    caches.retain(|(name, _)| !name.starts_with("moka"));
+    caches
+}
+
 pub(crate) fn concurrent(capacity: u64) -> Vec<Contender> {
-    let ours = |builder: synod_cache::Builder<u64, u64, synod_cache::Concurrent>| {
+    let ours = |builder: Builder<u64, u64, synod_cache::Concurrent>| {
         shared(
             builder.build().expect(VALID),
             |cache, key| cache.get(&key),
@@ -174,7 +199,7 @@ pub(crate) fn concurrent(capacity: u64) -> Vec<Contender> {
             ours(Cache::lru(capacity).time_to_live(HOUR)),
         ),
         ("quick_cache", quick),
-        ("quick_cache, 56 bytes", as_large),
+        ("quick_cache, 64 bytes", as_large),
         ("moka", moka(moka_builder())),
         ("moka, LRU", moka(moka_builder().eviction_policy(lru))),
         ("moka, TTL", moka(moka_builder().time_to_live(HOUR))),

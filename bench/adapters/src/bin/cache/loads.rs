@@ -52,7 +52,18 @@ pub(crate) fn compare(bench: &Bench) {
     }
 
     let ((ours, theirs), texts) = (caches(), &texts[..ENTRIES / 2]);
+    texts.iter().for_each(|key| _ = ours.insert(key.clone(), 0));
     texts.iter().for_each(|key| theirs.insert(key.clone(), 0));
+    pair.compare(
+        "spawned loader, hit",
+        || {},
+        each(texts, |key| {
+            ready(ours.get_or_spawn(key, async |_| VALUE, drop))
+        }),
+        each(texts, |key| {
+            ready(theirs.get_or_insert_async(key, async { VALUE }))
+        }),
+    );
     let count = |_: &String, count: &mut u64| {
         *count += 1;
         EntryAction::Retain(*count)

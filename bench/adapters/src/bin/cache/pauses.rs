@@ -36,7 +36,7 @@ pub(crate) fn compare(bench: &Bench) {
         "synod, shared LRU",
         "synod, shared",
     ];
-    for entries in [10_000, 100_000] {
+    for &entries in bench.pick(&[10_000, 100_000][..], &[10_000]) {
         // S3-FIFO gives an entry another round after two hits, and `quick_cache` after one.
         for (case, hits) in [("one hit", 1), ("two hits", 2)] {
             let size = Size { entries, hits };
