@@ -17,6 +17,7 @@ pub(crate) enum Usage {
 }
 
 impl Usage {
+    #[inline]
     pub(crate) fn new(quota: &Quota) -> Self {
         match quota.bandwidths() {
             [one] => Self::One(Meter::new(one)),
@@ -31,7 +32,7 @@ impl Usage {
         if let Operation::Take(1) | Operation::Reserve { units: 1, .. } = operation
             && let (Self::One(Meter::Gcra(meter)), Some((pace, bandwidth))) =
                 (&mut *self, quota.pace())
-            && meter.count == pace.count
+            && meter.adopts(pace)
             && let taken = meter.take_one(pace, now)
             && (taken.is_ok() || matches!(operation, Operation::Take(_)))
         {
@@ -75,6 +76,7 @@ impl Usage {
     }
 
     /// Returns the time after which this usage answers as a new one does.
+    #[inline]
     pub(crate) fn idle_at(&mut self, quota: &Quota) -> u64 {
         let meters = self.meters_mut().iter().zip(quota.bandwidths());
         meters.fold(0, |latest, (meter, one)| meter.idle_at(one).max(latest))

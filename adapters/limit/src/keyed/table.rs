@@ -19,9 +19,6 @@ const SAMPLES: usize = 8;
 /// Clients that return sooner keep theirs, because a known key is decided faster than a new one.
 const MAX_IDLE: u64 = 60_000_000_000;
 
-/// 2^32 divided by the golden ratio. Its multiples cover a range evenly.
-const GOLDEN_RATIO: u32 = 0x9e37_79b9;
-
 /// The numbers of a limiter with keys. Requests of exempt and blocked keys are not counted.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 #[non_exhaustive]
@@ -43,8 +40,6 @@ pub(crate) struct Table<K: Key + ?Sized> {
     /// The latest time, in nanoseconds.
     now: u64,
     pub(crate) entries: HashTable<Entry<K::Owned>>,
-    /// The start of the last sample, as a fraction of the table.
-    sampled: u32,
     stats: KeyedStats,
 }
 
@@ -68,7 +63,6 @@ impl<K: Key + ?Sized> Table<K> {
             overflow: Overflow::new(policy.max_records(max_keys)),
             now: 0,
             entries: HashTable::new(),
-            sampled: 0,
             stats: KeyedStats::default(),
         }
     }
@@ -123,7 +117,7 @@ impl<K: Key + ?Sized> Table<K> {
         // A request that changes nothing must not cost another key its entry.
         if decision.is_ok() && work.has_effect() && usage.idle_at(&quota) > self.now {
             if self.entries.len() >= self.max_keys {
-                self.evict(refresh);
+                self.evict(fingerprint, refresh);
             } else if self.entries.len() == self.entries.capacity() {
                 self.sweep(refresh);
             }
@@ -145,10 +139,10 @@ impl<K: Key + ?Sized> Table<K> {
     }
 
     /// Moves the entry of a sample that is idle first to the overflow.
-    fn evict(&mut self, refresh: &dyn Fn(&mut Entry<K::Owned>)) {
-        self.sampled = self.sampled.wrapping_add(GOLDEN_RATIO);
+    fn evict(&mut self, newcomer: u64, refresh: &dyn Fn(&mut Entry<K::Owned>)) {
+        // The hash table puts the new key at this random position, so both share cache lines.
         let buckets = self.entries.num_buckets();
-        let start = ((u64::from(self.sampled) * buckets as u64) >> 32) as usize;
+        let start = newcomer as usize & (buckets - 1);
         let entries = (start..buckets).chain(0..start).filter_map(|index| {
             let entry = self.entries.get_bucket_mut(index)?;
             refresh(entry);

@@ -17,7 +17,7 @@ use foldhash::quality::RandomState;
 use synod_time::{Clock, Instant, TimeSource};
 
 use super::default_clock::DefaultClock;
-use super::slots::{Slots, index};
+use super::slots::{MAX_SHARDS, Slots, index};
 use super::steady::Steady;
 use super::vacancies::Vacancies;
 use crate::deadline;
@@ -28,12 +28,11 @@ use crate::network::Network;
 use crate::quota::{InvalidQuota, Quota};
 use crate::sync::lock;
 
-/// The most shards, and the fewest keys of each. Small shards would fill unevenly.
-const MAX_SHARDS: usize = 64;
+/// The fewest keys of a shard. Small shards would fill unevenly.
 const MIN_SHARD_KEYS: usize = 4096;
 
-/// With at most two keys for each line of four slots, 96 % of the keys get a slot.
-const KEYS_PER_LINE: usize = 2;
+/// With at most four keys for each set of eight slots, 99 % of the keys get a slot.
+const KEYS_PER_SET: usize = 4;
 
 /// Threads count their decisions in different stripes, so that they write no common cache line.
 /// The first threads own one each and need no atomic addition, which would cost a third of a
@@ -242,9 +241,7 @@ impl<K: Key + ?Sized, C: TimeSource> KeyedLimiter<K, C> {
 
     #[inline(always)]
     fn take_from_slot(&self, fingerprint: u64, units: u32) -> Option<Decision> {
-        let slot = self
-            .is_hashed
-            .then(|| self.slots.candidate(fingerprint))??;
+        let slot = self.is_hashed.then(|| self.slots.find(fingerprint))??;
         slot.take(fingerprint, units, &self.slots.pace, &self.clock)
     }
 
@@ -270,8 +267,8 @@ impl<K: Key + ?Sized, C: TimeSource> KeyedLimiter<K, C> {
         let close = |entry: &mut Entry<K::Owned>| self.slots.close(entry);
         let open = |entry: &mut Entry<K::Owned>| {
             if self.is_hashed && own.is_none() {
-                let lines = keys.div_ceil(KEYS_PER_LINE) * self.shards.len();
-                self.slots.open(entry, lines);
+                let sets = keys.div_ceil(KEYS_PER_SET) * self.shards.len();
+                self.slots.open(entry, sets);
             }
         };
         let decision = table.apply(now, (key, fingerprint), own, work, close, open);

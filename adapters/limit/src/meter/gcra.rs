@@ -20,6 +20,19 @@ pub(crate) struct Gcra {
 }
 
 impl Gcra {
+    /// Returns whether the meter has the count of `pace`. A new meter takes it, as in `raise`.
+    #[inline]
+    pub(crate) fn adopts(&mut self, pace: &Pace) -> bool {
+        if self.count != pace.count {
+            core::hint::cold_path();
+            if self.count != 0 {
+                return false;
+            }
+            self.count = pace.count;
+        }
+        true
+    }
+
     /// Does for one unit what `earliest` and `take` do, if the meter has this count. The error is
     /// the time to wait.
     #[inline]

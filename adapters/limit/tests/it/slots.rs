@@ -8,7 +8,7 @@ use synod_core::machine::Rng;
 use synod_core::mem::ManualClock;
 use synod_limit::Operation::{GiveBack, Peek, Take};
 use synod_limit::{
-    Bucket, Clock as _, Instant, Keyed, KeyedLimiter, Limiter, Quota, Refused, TimeSource,
+    Bucket, Clock as _, Instant, Keyed, KeyedLimiter, Limiter, Policy, Quota, Refused, TimeSource,
 };
 
 use crate::harness::{at, at_once, ms, on_threads, reserve};
@@ -71,6 +71,43 @@ fn limiters_answer_as_plain_values_do_at_any_rate_and_cost() {
         }
         assert_eq!(shared.stats().decisions, keyed.stats().decisions);
     }
+}
+
+/// The smaller table evicts keys with open slots. The larger one fills sets, and sweeps.
+#[test]
+fn keys_answer_as_their_own_buckets_while_slots_change_owners() {
+    for seed in 0..20 {
+        let (clock, mut rng) = (ManualClock::new(), Rng::new(seed));
+        let quota = Quota::per_minute(*rng.pick(&[6, 7, 1_009]).unwrap()).burst(5);
+        let policy = Policy::new(quota).max_keys(*rng.pick(&[32, 256]).unwrap());
+        let limiter = KeyedLimiter::with_clock(policy, clock.clone()).unwrap();
+        let mut buckets = vec![Bucket::new(quota); 300];
+        for step in 0..2_000 {
+            clock.advance(ms(if rng.chance(1_000) {
+                90_000
+            } else {
+                rng.below(9)
+            }));
+            let key = rng.below(20 + step / 8) as usize;
+            for _ in 0..rng.within(1, 3) {
+                let take = Take(rng.within(1, 2) as u32);
+                let expected = buckets[key].apply(clock.now(), take);
+                assert_eq!(limiter.apply(&key, take), expected, "seed {seed}");
+            }
+        }
+    }
+}
+
+#[test]
+fn threads_share_the_burst_of_each_key_while_they_evict_each_other() {
+    let policy = Policy::new(Quota::per_hour(700)).max_keys(4);
+    let limiter = KeyedLimiter::with_clock(policy, ManualClock::new()).unwrap();
+    let granted = on_threads(4, |thread| {
+        let keys = (0..4_000).map(|step| (step / 20 + thread) % 10);
+        keys.filter(|key| limiter.check(key).is_ok()).count()
+    });
+    assert_eq!(granted.iter().sum::<usize>(), 7_000);
+    assert!(limiter.stats().overflows > 100);
 }
 
 #[test]
