@@ -6,11 +6,10 @@
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! # async fn query() -> std::io::Result<u32> { Ok(7) }
 //! use std::time::Duration;
-//! use synod_limit::SystemClock;
 //! use synod_limit::breaker::{Breaker, CallError, Config};
 //!
 //! let config = Config::builder().failure_percent(50).open_for(Duration::from_secs(10)).build()?;
-//! let breaker = Breaker::new(config, SystemClock::new()); // clone it into handlers
+//! let breaker = Breaker::from(config); // clone it into handlers
 //!
 //! match breaker.call(async { query().await }).await {
 //!     Ok(row) => assert_eq!(row, 7),

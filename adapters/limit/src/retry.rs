@@ -1,17 +1,16 @@
 //! Retries with a delay, a limit on attempts and a budget. A call is repeated only if that is safe.
 //!
 //! ```
-//! # #[cfg(feature = "tokio")]
+//! # #[cfg(feature = "std")]
 //! # #[tokio::main(flavor = "current_thread")]
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! # async fn read_balance() -> std::io::Result<u32> { Ok(7) }
 //! # async fn transfer() -> std::io::Result<()> { Ok(()) }
 //! use std::{io, time::Duration};
-//! use synod_limit::TokioClock;
 //! use synod_limit::retry::{Config, Failure, Retry};
 //!
 //! let config = Config::exponential(Duration::from_millis(50), Duration::from_secs(2)).max_attempts(4).build()?;
-//! let retry = Retry::new(config, TokioClock::new()); // one for each dependency: clones share the budget
+//! let retry = Retry::from(config); // one for each dependency: clones share the budget
 //!
 //! let classify = |error: &io::Error| match error.kind() {
 //!     io::ErrorKind::ConnectionRefused => Failure::NOT_EXECUTED,
@@ -21,7 +20,7 @@
 //! let balance = retry.call_idempotent(|| read_balance(), classify).await?;
 //! retry.call(|| transfer(), classify).await?; // never repeated after an unknown effect
 //! # assert_eq!(balance, 7); Ok(()) }
-//! # #[cfg(not(feature = "tokio"))] fn main() {}
+//! # #[cfg(not(feature = "std"))] fn main() {}
 //! ```
 //!
 //! [`RetryMachine`] makes the same decisions as a plain value, also for blocking code. `RetryLayer` (feature `tower`) repeats the

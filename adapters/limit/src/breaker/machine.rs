@@ -62,7 +62,7 @@ impl BreakerMachine {
             since: now,
             cause: Cause::Start,
             history: History::new(config.window),
-            permits: Permits::new(config.permit_timeout),
+            permits: Permits::new(permit_timeout(&config, None)),
             probing_ends: None,
             latency: None,
             silent_since: None,
@@ -76,6 +76,7 @@ impl BreakerMachine {
     /// # Errors
     ///
     /// The breaker is open, has issued all probes, or has [`MAX_IN_FLIGHT`] calls in flight.
+    #[inline]
     pub fn acquire(&mut self, now: Instant) -> Result<Permit, Refused> {
         self.advance(now);
         if let Some(refused) = self.refusal() {
@@ -99,6 +100,7 @@ impl BreakerMachine {
             // The weight is that of a round trip in TCP (RFC 6298 §2).
             self.latency = Some((self.latency.unwrap_or(took) * 7 + took) / 8);
             self.silent_since = None;
+            self.permits.timeout = permit_timeout(&self.config, self.latency);
         }
         if self.permits.remove(id).is_none() {
             return;
@@ -169,10 +171,18 @@ impl BreakerMachine {
     }
 
     /// Applies all events up to `now`, each at its own time. The result is therefore the same however often the breaker is asked.
+    #[inline]
     fn advance(&mut self, now: Instant) {
         let previous = self.now;
         self.now = previous.max(now);
-        self.permits.timeout = self.permit_timeout();
+        let has_expiry = self.permits.next_expiry().is_some_and(|at| at <= self.now);
+        if has_expiry || self.state != State::Closed {
+            self.apply_events(previous);
+        }
+    }
+
+    #[cold]
+    fn apply_events(&mut self, previous: Instant) {
         while let Some(expiry) = self.permits.pop_expired(self.now) {
             // The previous success may have shortened the time-out.
             let expiry = expiry.max(previous);
@@ -184,14 +194,6 @@ impl BreakerMachine {
         }
         if self.state == State::Open && self.open_ends() <= self.now {
             self.become_state(State::HalfOpen, self.open_ends(), Cause::OpenTimeEnded);
-        }
-    }
-
-    fn permit_timeout(&self) -> Duration {
-        match self.latency {
-            _ if self.config.is_timeout_fixed => self.config.permit_timeout,
-            Some(latency) => self.config.permit_timeout.max(latency * TIMEOUT_FACTOR),
-            None => FIRST_TIMEOUT,
         }
     }
 
@@ -280,6 +282,14 @@ impl BreakerMachine {
 
     fn has_probing_ended(&self, at: Instant) -> bool {
         self.probing_ends.is_some_and(|end| end <= at)
+    }
+}
+
+fn permit_timeout(config: &Config, latency: Option<Duration>) -> Duration {
+    match latency {
+        _ if config.is_timeout_fixed => config.permit_timeout,
+        Some(latency) => config.permit_timeout.max(latency * TIMEOUT_FACTOR),
+        None => FIRST_TIMEOUT,
     }
 }
 

@@ -2,6 +2,7 @@
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
+use core::borrow::Borrow;
 use core::fmt;
 use core::time::Duration;
 use std::sync::Mutex;
@@ -10,7 +11,7 @@ use super::config::Config;
 use super::machine::{BreakerMachine, Outcome, Permit, Refused};
 use super::status::Status;
 use crate::sync::lock;
-use crate::{Instant, TimeSource, deadline};
+use crate::{DefaultClock, Instant, TimeSource, deadline};
 
 /// A [`BreakerMachine`] that threads and tasks share. Clones are the same breaker. It needs no runtime.
 #[derive(Clone)]
@@ -23,7 +24,7 @@ struct Shared {
 }
 
 impl Breaker {
-    /// Creates a closed breaker.
+    /// Creates a closed breaker with a clock. `Breaker::from(config)` has the [`DefaultClock`].
     #[must_use]
     pub fn new(config: Config, clock: impl TimeSource + 'static) -> Self {
         Self::with_listener(config, clock, |_| {})
@@ -70,13 +71,13 @@ impl Breaker {
         work: impl Future<Output = Result<T, E>>,
         classify: impl FnOnce(&Result<T, E>) -> Outcome,
     ) -> Result<T, CallError<E>> {
-        let guard = self.acquire()?;
+        let mut call = Call::start(self)?;
         let result = work.await;
-        guard.finish(match classify(&result) {
+        call.outcome = match classify(&result) {
             // Nested scopes inherit the caller's deadline and fail at it. A client must not open the breaker by a short deadline.
             Outcome::Failure if deadline::remaining() == Some(Duration::ZERO) => Outcome::Cancelled,
             outcome => outcome,
-        });
+        };
         result.map_err(CallError::Failed)
     }
 
@@ -86,12 +87,7 @@ impl Breaker {
     ///
     /// As for [`BreakerMachine::acquire`].
     pub fn acquire(&self) -> Result<Guard, Refused> {
-        let permit = self.update(BreakerMachine::acquire)?;
-        Ok(Guard {
-            breaker: self.clone(),
-            permit: Some(permit),
-            outcome: Outcome::Cancelled,
-        })
+        Call::start(self.clone()).map(Guard)
     }
 
     /// Returns the state with its age and cause.
@@ -129,6 +125,18 @@ impl Breaker {
     }
 }
 
+impl From<Config> for Breaker {
+    fn from(config: Config) -> Self {
+        Self::new(config, DefaultClock::new())
+    }
+}
+
+impl Default for Breaker {
+    fn default() -> Self {
+        Config::default().into()
+    }
+}
+
 impl fmt::Debug for Breaker {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("Breaker").field(&self.status()).finish()
@@ -138,24 +146,39 @@ impl fmt::Debug for Breaker {
 /// A permit of a [`Breaker`]. Dropping it without [`finish`](Self::finish) cancels the call.
 #[derive(Debug)]
 #[must_use = "dropping the guard cancels the call"]
-pub struct Guard {
-    breaker: Breaker,
-    permit: Option<Permit>,
-    outcome: Outcome,
-}
+pub struct Guard(Call<Breaker>);
 
 impl Guard {
     /// Counts the outcome of the call.
     pub fn finish(mut self, outcome: Outcome) {
-        self.outcome = outcome;
+        self.0.outcome = outcome;
     }
 }
 
-impl Drop for Guard {
+/// A call that counts its outcome when it is dropped. Threads would contend for the count of the
+/// `Arc`, so it borrows the breaker where it can.
+#[derive(Debug)]
+struct Call<B: Borrow<Breaker>> {
+    breaker: B,
+    permit: Option<Permit>,
+    outcome: Outcome,
+}
+
+impl<B: Borrow<Breaker>> Call<B> {
+    fn start(breaker: B) -> Result<Self, Refused> {
+        Ok(Self {
+            permit: Some(breaker.borrow().update(BreakerMachine::acquire)?),
+            breaker,
+            outcome: Outcome::Cancelled,
+        })
+    }
+}
+
+impl<B: Borrow<Breaker>> Drop for Call<B> {
     fn drop(&mut self) {
         if let Some(permit) = self.permit.take() {
-            self.breaker
-                .update(|machine, now| machine.finish(now, permit, self.outcome));
+            let breaker = self.breaker.borrow();
+            breaker.update(|machine, now| machine.finish(now, permit, self.outcome));
         }
     }
 }

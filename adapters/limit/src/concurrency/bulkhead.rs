@@ -15,7 +15,7 @@ use super::limiter::{ConcurrencyLimiter, Permit, PermitExpired, Status};
 use crate::deadline::{self, DeadlineExceeded, Scope};
 use crate::resilience::check;
 use crate::sync::lock;
-use crate::{Clock, Instant, InvalidSetting};
+use crate::{Clock, DefaultClock, Instant, InvalidSetting};
 
 /// A [`ConcurrencyLimiter`] that tasks share, with a bounded first-in, first-out queue. Clones are the same bulkhead.
 #[derive(Clone)]
@@ -45,6 +45,15 @@ struct Waiter {
 }
 
 impl Bulkhead {
+    /// Creates a bulkhead for `limit` calls at once, without a queue and with the [`DefaultClock`].
+    ///
+    /// # Errors
+    ///
+    /// `limit` is zero.
+    pub fn new(limit: u32) -> Result<Self, InvalidSetting> {
+        Self::builder(limit).build(DefaultClock::new())
+    }
+
     /// Returns the settings of a bulkhead for `limit` calls at once.
     pub const fn builder(limit: u32) -> BulkheadBuilder {
         BulkheadBuilder {
@@ -135,15 +144,17 @@ impl Bulkhead {
 
     /// Applies `change`. The queue gets the free permits before it, so that no new caller overtakes, and again after it.
     fn update<T>(&self, change: impl FnOnce(&mut State, Instant) -> T) -> T {
+        let mut state = lock(&self.0.state);
+        let now = self.0.clock.now();
+        // `change` queues a caller only if no permit is free.
+        if state.queue.is_empty() {
+            return change(&mut state, now);
+        }
         let mut served = Vec::new();
-        let result = {
-            let mut state = lock(&self.0.state);
-            let now = self.0.clock.now();
-            state.serve(now, &mut served);
-            let result = change(&mut state, now);
-            state.serve(now, &mut served);
-            result
-        };
+        state.serve(now, &mut served);
+        let result = change(&mut state, now);
+        state.serve(now, &mut served);
+        drop(state);
         // Wake outside of the lock: a guard whose receiver is gone is dropped here, and takes the lock.
         for (waiter, permit) in served {
             if let Some(permit) = permit {

@@ -54,6 +54,7 @@ impl ConcurrencyLimiter {
     /// # Errors
     ///
     /// All permits are outstanding.
+    #[inline]
     pub fn acquire(&mut self, now: Instant) -> Result<Permit, LimitReached> {
         self.advance(now);
         if self.permits.len() >= self.limit {

@@ -8,19 +8,19 @@ use synod_time::QuantaClock as Source;
 use synod_time::SystemClock as Source;
 use synod_time::{Clock, Instant, TimeSource as _};
 
-/// The clock of [`Limiter::new`](crate::Limiter::new) and [`KeyedLimiter::new`](crate::KeyedLimiter::new).
+/// The clock of each constructor that takes none, such as [`Limiter::new`](crate::Limiter::new).
 ///
 /// It reads the system's monotonic clock. With the feature `quanta`, it reads the processor's
 /// counter instead, which the first limiter of a process calibrates for up to 200 ms. It sleeps
 /// under any executor, because its first sleep starts a thread for all timers.
 ///
-/// It ignores the paused time of tokio. In such a test, pass a `TokioClock` to `with_clock`.
+/// It ignores the paused time of tokio. In such a test, use the constructor that takes a clock.
 // It has no public constructor, because a lease must not rely on the counter.
 #[derive(Debug)]
 pub struct DefaultClock(Source);
 
 impl DefaultClock {
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self(Source::new())
     }
 }

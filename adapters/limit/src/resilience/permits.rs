@@ -1,6 +1,6 @@
 //! The table of outstanding permits.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::VecDeque;
 use core::time::Duration;
 
 use crate::Instant;
@@ -16,7 +16,10 @@ pub(crate) struct PermitId(u64);
 pub(crate) struct Permits {
     pub(crate) timeout: Duration,
     next: u64,
-    issued: BTreeMap<PermitId, Instant>,
+    /// The permits in the order of their numbers. A removed one leaves a gap without a time, but
+    /// never at the front.
+    issued: VecDeque<(PermitId, Option<Instant>)>,
+    len: u32,
 }
 
 impl Permits {
@@ -24,43 +27,60 @@ impl Permits {
         Self {
             timeout,
             next: 0,
-            issued: BTreeMap::new(),
+            issued: VecDeque::new(),
+            len: 0,
         }
     }
 
+    #[inline]
     pub(crate) fn issue(&mut self, now: Instant) -> PermitId {
         let id = PermitId(self.next);
         self.next += 1;
-        self.issued.insert(id, now);
+        self.len += 1;
+        self.issued.push_back((id, Some(now)));
         id
     }
 
     /// Removes a permit, and returns the time at which it was issued if it was outstanding.
+    #[inline]
     pub(crate) fn remove(&mut self, id: PermitId) -> Option<Instant> {
-        self.issued.remove(&id)
+        let index = match self.issued.front()? {
+            (oldest, _) if *oldest == id => 0,
+            _ => self.issued.binary_search_by_key(&id, |(id, _)| *id).ok()?,
+        };
+        let issued = self.issued[index].1.take()?;
+        self.len -= 1;
+        while self.issued.pop_front_if(|(_, at)| at.is_none()).is_some() {}
+        // Otherwise one call that hangs would keep the gaps of all later calls.
+        if self.issued.len() / 2 > self.len as usize {
+            self.issued.retain(|(_, at)| at.is_some());
+        }
+        Some(issued)
     }
 
     /// Removes the oldest permit if it has expired, and returns the time of its expiry.
+    #[inline]
     pub(crate) fn pop_expired(&mut self, now: Instant) -> Option<Instant> {
         let expiry = self.next_expiry().filter(|expiry| *expiry <= now)?;
-        self.issued.pop_first();
+        self.remove(self.issued[0].0);
         Some(expiry)
     }
 
     pub(crate) fn clear(&mut self) {
         self.issued.clear();
+        self.len = 0;
     }
 
     /// Returns the time at which the oldest outstanding permit was issued.
     pub(crate) fn oldest(&self) -> Option<Instant> {
-        self.issued.first_key_value().map(|(_, issued)| *issued)
+        self.issued.front()?.1
     }
 
     pub(crate) fn next_expiry(&self) -> Option<Instant> {
         self.oldest().map(|issued| issued + self.timeout)
     }
 
-    pub(crate) fn len(&self) -> u32 {
-        u32::try_from(self.issued.len()).expect("the owner limits permits by a u32")
+    pub(crate) const fn len(&self) -> u32 {
+        self.len
     }
 }

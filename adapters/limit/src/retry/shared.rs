@@ -12,7 +12,7 @@ use super::config::Config;
 use super::machine::{Failure, Idempotency, RetryMachine, Status, Stop};
 use crate::deadline::{self, Deadline};
 use crate::sync::lock;
-use crate::{Clock, Instant};
+use crate::{Clock, DefaultClock, Instant};
 
 /// A [`RetryMachine`] that tasks share, and that waits between attempts. Clones share the budget.
 #[derive(Clone)]
@@ -23,8 +23,15 @@ struct Shared {
     clock: Box<dyn Clock>,
 }
 
+impl From<Config> for Retry {
+    fn from(config: Config) -> Self {
+        Self::new(config, DefaultClock::new())
+    }
+}
+
 impl Retry {
     /// Creates the policy with a random seed, so that the processes of a fleet do not retry in step.
+    /// `Retry::from(config)` has the [`DefaultClock`].
     #[must_use]
     pub fn new(config: Config, clock: impl Clock + 'static) -> Self {
         let seed = synod_time::lockstep::random();

@@ -5,6 +5,7 @@ mod reference;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use futures::executor::block_on;
+use synod_core::machine::Rng;
 use synod_core::mem::ManualClock;
 use synod_limit::Instant;
 use synod_limit::concurrency::{
@@ -51,6 +52,43 @@ fn a_clock_that_steps_back_does_not_shorten_permits() {
     let _permit = limiter.acquire(at(0)).unwrap();
     assert!(limiter.acquire(at(1_049)).is_err());
     assert_eq!(limiter.next_expiry(), Some(at(1_050)));
+}
+
+#[test]
+fn permits_are_freed_in_any_order_and_expire_in_theirs() {
+    let mut rng = Rng::new(1);
+    let mut limiter = ConcurrencyLimiter::new(1_000, ms(200)).unwrap();
+    let mut held = Vec::new();
+    for now in 0..5_000 {
+        held.push((now, limiter.acquire(at(now)).unwrap()));
+        while held.len() as u64 > rng.within(40, 400) {
+            let (issued, permit) = held.remove(rng.below(held.len() as u64) as usize);
+            assert_eq!(limiter.release(at(now), permit).is_ok(), now < issued + 200);
+        }
+        let ages = held.iter().map(|(issued, _)| now - issued);
+        let ages = Vec::from_iter(ages.filter(|age| *age < 200).map(ms));
+        let status = limiter.status(at(now));
+        assert_eq!(status.in_flight as usize, ages.len());
+        assert_eq!(status.oldest, ages.first().copied());
+    }
+}
+
+#[test]
+fn a_permit_that_is_held_keeps_no_memory_for_later_ones() {
+    let mut limiter = ConcurrencyLimiter::new(2, ms(200)).unwrap();
+    let _held = limiter.acquire(at(0)).unwrap();
+    for _ in 0..1_000 {
+        let permit = limiter.acquire(at(0)).unwrap();
+        limiter.release(at(0), permit).unwrap();
+    }
+    assert!(format!("{limiter:?}").len() < 1_000);
+}
+
+#[test]
+fn a_bulkhead_needs_only_its_limit() {
+    let bulkhead = Bulkhead::new(1).unwrap();
+    let _held = at_once(bulkhead.acquire()).unwrap();
+    assert!(at_once(bulkhead.acquire()).is_err() && Bulkhead::new(0).is_err());
 }
 
 #[test]
