@@ -1,7 +1,7 @@
 //! The operations of rate limiters, and their results.
 
-use alloc::format;
 use alloc::string::String;
+use core::fmt::NumBuffer;
 use core::time::Duration;
 
 use crate::quota::{Algorithm, Bandwidth, InvalidQuota, Quota};
@@ -227,7 +227,15 @@ pub(crate) fn unless_dry_run(quota: &Quota, decision: Decision) -> Decision {
 }
 
 fn header(remaining: u32, seconds: u64) -> String {
-    format!("\"default\";r={remaining};t={seconds}")
+    // A `HeaderValue` takes a string without spare capacity as it is.
+    let (one, other) = (&mut NumBuffer::new(), &mut NumBuffer::new());
+    [
+        "\"default\";r=",
+        remaining.format_into(one),
+        ";t=",
+        seconds.format_into(other),
+    ]
+    .concat()
 }
 
 fn whole_seconds(time: Duration) -> u64 {

@@ -8,6 +8,7 @@ use core::cmp::Reverse;
 use core::fmt;
 use core::task::{Context, Poll};
 use core::time::Duration;
+use std::sync::OnceLock;
 
 use futures::future::BoxFuture;
 use http::header::{HeaderName, HeaderValue, RETRY_AFTER};
@@ -49,10 +50,29 @@ const STORE_HAS_FAILED: &str = "the store of the rate limiter has failed";
 /// A logging layer finds each [`Error`] as an extension of the response. The text needs a body with
 /// `From<String>`; for another body or content, use [`on_refusal`](Self::on_refusal).
 pub struct RateLimitLayer<L, F, E = (), U = ()> {
-    limiter: Arc<L>,
+    shared: Arc<Shared<L>>,
     key: Arc<F>,
     refusal: Arc<E>,
     cost: Arc<U>,
+}
+
+struct Shared<L> {
+    limiter: Arc<L>,
+    policy: PolicyField,
+}
+
+/// The value of `RateLimit-Policy` for the first quota, which is usually that of most keys.
+#[derive(Default)]
+struct PolicyField(OnceLock<(Quota, HeaderValue)>);
+
+impl PolicyField {
+    fn of(&self, quota: &Quota) -> HeaderValue {
+        let print = || value(quota.policy_header());
+        match self.0.get_or_init(|| (*quota, print())) {
+            (first, field) if first == quota => field.clone(),
+            _ => print(),
+        }
+    }
 }
 
 impl<L: Admit, F> RateLimitLayer<L, F> {
@@ -62,8 +82,9 @@ impl<L: Admit, F> RateLimitLayer<L, F> {
     where
         F: Fn(&Request<B>) -> Option<L::Key>,
     {
+        let policy = PolicyField::default();
         Self {
-            limiter,
+            shared: Arc::new(Shared { limiter, policy }),
             key: Arc::new(key),
             refusal: Arc::new(()),
             cost: Arc::new(()),
@@ -89,7 +110,7 @@ impl<L, F, E, U> RateLimitLayer<L, F, E, U> {
         V: Fn(&Request<B>) -> u32,
     {
         RateLimitLayer {
-            limiter: self.limiter,
+            shared: self.shared,
             key: self.key,
             refusal: self.refusal,
             cost: Arc::new(cost),
@@ -119,7 +140,7 @@ impl<L, F, E, U> RateLimitLayer<L, F, E, U> {
         M: Fn(Response<String>) -> Response<R>,
     {
         RateLimitLayer {
-            limiter: self.limiter,
+            shared: self.shared,
             key: self.key,
             refusal: Arc::new(map),
             cost: self.cost,
@@ -176,7 +197,7 @@ where
 
     fn call(&mut self, mut request: Request<B>) -> Self::Future {
         let inner = self.inner.clone();
-        let limiter = Arc::clone(&self.layer.limiter);
+        let shared = Arc::clone(&self.layer.shared);
         let refusal = Arc::clone(&self.layer.refusal);
         let key = (self.layer.key)(&request);
         let units = self.layer.cost.of(&request);
@@ -185,21 +206,23 @@ where
                 let cause = "the rate limiter has found no key for this request";
                 return Ok(refusal.map(respond(StatusCode::INTERNAL_SERVER_ERROR, cause)));
             };
+            let Shared { limiter, policy } = &*shared;
             let quota = limiter.quota(&key);
+            let quota = quota.as_ref();
             let allowance = match limiter.admit(&key, units).await {
                 Ok(allowance) => allowance,
-                Err(error) => return Ok(refusal.map(refuse(error, quota))),
+                Err(error) => return Ok(refusal.map(refuse(error, quota, policy))),
             };
             request.extensions_mut().insert(allowance);
             let mut response = call_when_ready(inner, request).await?;
-            let limit = quota.map_or_else(|| allowance.header(), |it| allowance.header_for(&it));
-            describe(response.headers_mut(), limit, quota);
+            let limit = quota.map_or_else(|| allowance.header(), |it| allowance.header_for(it));
+            describe(response.headers_mut(), limit, quota, policy);
             Ok(response)
         })
     }
 }
 
-fn refuse(error: Error, quota: Option<Quota>) -> Response<String> {
+fn refuse(error: Error, quota: Option<&Quota>, policy: &PolicyField) -> Response<String> {
     let mut response = match &error {
         Error::Refused(Refused::Wait(_) | Refused::Blocked | Refused::TooLarge { .. }) => {
             respond(StatusCode::TOO_MANY_REQUESTS, &error)
@@ -214,7 +237,7 @@ fn refuse(error: Error, quota: Option<Quota>) -> Response<String> {
     match &error {
         Error::Refused(refused) => {
             headers.extend(refused.retry_after().map(|wait| (RETRY_AFTER, wait.into())));
-            describe(headers, refused.header(), quota);
+            describe(headers, refused.header(), quota, policy);
         }
         Error::Store(_) => headers.extend([(RETRY_AFTER, 1.into())]),
         Error::KeyTooLong(_) => {}
@@ -224,7 +247,12 @@ fn refuse(error: Error, quota: Option<Quota>) -> Response<String> {
 }
 
 /// Adds `RateLimit` and `RateLimit-Policy`, unless a layer further inside has a tighter limit.
-fn describe(headers: &mut HeaderMap, limit: Option<String>, quota: Option<Quota>) {
+fn describe(
+    headers: &mut HeaderMap,
+    limit: Option<String>,
+    quota: Option<&Quota>,
+    policy: &PolicyField,
+) {
     let Some(limit) = limit else { return };
     if headers.contains_key(RATE_LIMIT) {
         let fields = headers.get_all(RATE_LIMIT).into_iter();
@@ -232,7 +260,7 @@ fn describe(headers: &mut HeaderMap, limit: Option<String>, quota: Option<Quota>
         // A field in another format is `None`, which is least, and so it stays.
         let inner = items.map(room).min().flatten();
         let own = room(&limit);
-        if inner <= own || quota.is_some_and(|quota| quota.is_dry_run()) {
+        if inner <= own || quota.is_some_and(Quota::is_dry_run) {
             return;
         }
         // A client that the inner layer has refused must also wait for this one.
@@ -244,9 +272,14 @@ fn describe(headers: &mut HeaderMap, limit: Option<String>, quota: Option<Quota>
         }
         headers.remove(RATE_LIMIT_POLICY);
     }
-    let value = |text| HeaderValue::try_from(text).expect("the value is ASCII");
     headers.insert(RATE_LIMIT, value(limit));
-    headers.extend(quota.map(|quota| (RATE_LIMIT_POLICY, value(quota.policy_header()))));
+    if let Some(quota) = quota {
+        headers.insert(RATE_LIMIT_POLICY, policy.of(quota));
+    }
+}
+
+fn value(text: String) -> HeaderValue {
+    text.try_into().expect("the value is ASCII")
 }
 
 /// Returns the remaining units of an item of `RateLimit`, and the seconds until they grow.
@@ -325,9 +358,11 @@ where
             .map_or(0, |quota| quota.queueing_delay(units))
         {
             0 => Ok(self.apply(key.borrow(), Operation::Take(units))?),
-            delay => Ok(self
-                .acquire(key.borrow(), units, Duration::from_nanos(delay))
-                .await?),
+            delay => {
+                // Without the box, the future of each request would have room for this large one.
+                let within = Duration::from_nanos(delay);
+                Ok(Box::pin(self.acquire(key.borrow(), units, within)).await?)
+            }
         }
     }
 
@@ -357,7 +392,7 @@ impl Admit for Distributed {
 impl<L, F, E, U> Clone for RateLimitLayer<L, F, E, U> {
     fn clone(&self) -> Self {
         Self {
-            limiter: Arc::clone(&self.limiter),
+            shared: Arc::clone(&self.shared),
             key: Arc::clone(&self.key),
             refusal: Arc::clone(&self.refusal),
             cost: Arc::clone(&self.cost),
@@ -374,7 +409,7 @@ impl<S: Clone, L, F, E, U> Clone for RateLimit<S, L, F, E, U> {
 impl<L: fmt::Debug, F, E, U> fmt::Debug for RateLimitLayer<L, F, E, U> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("RateLimitLayer")
-            .field(&self.limiter)
+            .field(&self.shared.limiter)
             .finish()
     }
 }
