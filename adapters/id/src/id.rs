@@ -1,5 +1,6 @@
 //! The id and its kinds.
 
+use alloc::string::String;
 use core::cmp::Ordering;
 use core::fmt;
 use core::hash::{Hash, Hasher};
@@ -92,11 +93,46 @@ impl<K: Kind> Id<K> {
     /// # Errors
     ///
     /// [`InvalidId`] names the prefix, the character, the length or the number that is wrong.
+    #[inline]
     pub fn parse(text: &str) -> Result<Self, InvalidId> {
+        match text::decode_printed(text, Self::PREFIX, K::IS_DECIMAL) {
+            Some(number) => Ok(Self::new(number)),
+            None => Self::parse_pasted(text),
+        }
+    }
+
+    #[cold]
+    fn parse_pasted(text: &str) -> Result<Self, InvalidId> {
         if K::IS_DECIMAL {
             return Self::checked(text::decode_decimal(text, Self::PREFIX)?);
         }
-        Self::checked(text::decode(text, Self::PREFIX)?)
+        Self::checked(text::decode_pasted(text, Self::PREFIX)?)
+    }
+
+    /// Returns the text of `Display`, in a string that need not grow for it.
+    #[must_use]
+    #[inline]
+    #[expect(
+        clippy::inherent_to_string_shadow_display,
+        reason = "both call `write`"
+    )]
+    pub fn to_string(&self) -> String {
+        // An underscore and at most 19 digits follow the prefix.
+        let mut text = String::with_capacity(Self::PREFIX.len() + 20);
+        self.write(&mut text).expect("a string takes any text");
+        text
+    }
+
+    #[inline]
+    fn write(self, out: &mut impl fmt::Write) -> fmt::Result {
+        if !Self::PREFIX.is_empty() {
+            out.write_str(Self::PREFIX)?;
+            out.write_str("_")?;
+        }
+        if K::IS_DECIMAL {
+            return out.write_str(self.0.format_into(&mut fmt::NumBuffer::new()));
+        }
+        out.write_str(text::Digits::of(self.0).as_str())
     }
 }
 
@@ -160,15 +196,9 @@ impl<K: Kind> FromStr for Id<K> {
 }
 
 impl<K: Kind> fmt::Display for Id<K> {
+    #[inline]
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if !Self::PREFIX.is_empty() {
-            f.write_str(Self::PREFIX)?;
-            f.write_str("_")?;
-        }
-        if K::IS_DECIMAL {
-            return write!(f, "{}", self.0);
-        }
-        f.write_str(str::from_utf8(&text::encode(self.0)).expect("the digits are ASCII"))
+        self.write(f)
     }
 }
 

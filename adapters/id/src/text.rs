@@ -5,20 +5,22 @@ use alloc::string::String;
 const DIGITS: usize = 13;
 const ALPHABET: &[u8; 32] = b"0123456789ABCDEFGHJKMNPQRSTVWXYZ";
 
+const NO_DIGIT: u8 = u8::MAX;
+
 /// The most characters of a refused text that its error keeps.
 const MAX_QUOTED: usize = 64;
 
-/// The value of each ASCII character that is a digit.
-const VALUES: [Option<u8>; 128] = {
-    let mut values = [None; 128];
+/// The value of each byte that is a digit. All others have `NO_DIGIT`.
+const VALUES: [u8; 256] = {
+    let mut values = [NO_DIGIT; 256];
     let mut value = 0;
     while value < ALPHABET.len() {
-        values[ALPHABET[value] as usize] = Some(value as u8);
+        values[ALPHABET[value] as usize] = value as u8;
         value += 1;
     }
-    values[b'O' as usize] = Some(0);
-    values[b'I' as usize] = Some(1);
-    values[b'L' as usize] = Some(1);
+    values[b'O' as usize] = 0;
+    values[b'I' as usize] = 1;
+    values[b'L' as usize] = 1;
     let mut letter = b'a' as usize;
     while letter <= b'z' as usize {
         values[letter] = values[letter - 32];
@@ -58,36 +60,65 @@ pub enum InvalidId {
     Decimal { text: String },
 }
 
-#[inline]
-pub(crate) fn encode(number: u64) -> [u8; DIGITS] {
-    core::array::from_fn(|index| ALPHABET[(number >> (5 * (DIGITS - 1 - index))) as usize % 32])
+/// The two digits of each number of ten bits.
+const PAIRS: [[u8; 2]; 1024] = {
+    let mut pairs = [[0; 2]; 1024];
+    let mut number = 0;
+    while number < pairs.len() {
+        pairs[number] = [ALPHABET[number / 32], ALPHABET[number % 32]];
+        number += 1;
+    }
+    pairs
+};
+
+/// The digits of a number, after three zeros. `from_utf8` checks two aligned words at once, and any
+/// other text byte by byte.
+#[repr(align(16))]
+pub(crate) struct Digits([u8; 16]);
+
+impl Digits {
+    #[inline]
+    pub(crate) fn of(number: u64) -> Self {
+        let pair = |index: u32| u16::from_be_bytes(PAIRS[(number >> (10 * index)) as usize % 1024]);
+        let text = (0..7).fold(0, |text, index| {
+            text | u128::from(pair(index)) << (16 * index)
+        });
+        Self(text.to_be_bytes())
+    }
+
+    #[inline]
+    pub(crate) fn as_str(&self) -> &str {
+        &str::from_utf8(&self.0).expect("the digits are ASCII")[16 - DIGITS..]
+    }
 }
 
-/// Returns the number of a text, which may have 65 bits.
+/// Reads the form that programs exchange, in a fraction of the time of the other functions.
 #[inline]
-pub(crate) fn decode(text: &str, expected: &'static str) -> Result<i128, InvalidId> {
-    decode_printed(text, expected).map_or_else(|| decode_pasted(text, expected), Ok)
-}
-
-/// Reads the form that programs exchange, in a fraction of the time.
-#[inline]
-fn decode_printed(text: &str, expected: &str) -> Option<i128> {
+pub(crate) fn decode_printed(text: &str, expected: &str, is_decimal: bool) -> Option<u64> {
     let body = match expected {
         "" => text,
         _ => text.strip_prefix(expected)?.strip_prefix('_')?,
     };
+    if is_decimal {
+        let number = matches!(body.as_bytes(), [b'0'] | [b'1'..=b'9', ..]).then(|| body.parse());
+        return number?.ok().map(i64::cast_unsigned);
+    }
     let digits: &[u8; DIGITS] = body.as_bytes().try_into().ok()?;
-    digits.iter().try_fold(0, |number, digit| {
-        Some(number << 5 | i128::from((*VALUES.get(usize::from(*digit))?)?))
-    })
+    let value = |digit: &u8| u64::from(VALUES[usize::from(*digit)]);
+    let (number, all) = (digits.iter().map(value)).fold((0, 0), |(number, all), value| {
+        (number << 5 | value, all | value)
+    });
+    // The first digit has three of the 63 bits.
+    (all < 32 && value(&digits[0]) < 8).then_some(number)
 }
 
-fn decode_pasted(text: &str, expected: &'static str) -> Result<i128, InvalidId> {
+/// Returns the number of a text, which may have 65 bits.
+pub(crate) fn decode_pasted(text: &str, expected: &'static str) -> Result<i128, InvalidId> {
     // Word processors replace a hyphen with a dash, or add a soft one.
     let is_hyphen = |c| matches!(c, '-' | '\u{ad}' | '\u{2010}'..='\u{2014}');
     let (mut number, mut digits) = (0, 0);
     for found in strip_prefix(text, expected)?.chars() {
-        if let Some(Some(value)) = VALUES.get(found as usize) {
+        if let Some(value @ ..32) = VALUES.get(found as usize) {
             (number, digits) = (number << 5 | i128::from(*value), digits + 1);
         } else if !is_hyphen(found) {
             let text = quote(text);

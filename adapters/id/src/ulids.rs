@@ -1,6 +1,7 @@
 //! A generator from the crate `ulid`.
 
 use std::sync::Mutex;
+use std::time::SystemTime;
 
 use ulid::Ulid;
 
@@ -22,13 +23,17 @@ impl Ulids {
 
     /// Returns a new id.
     pub fn next(&self) -> Ulid {
-        self.next_at(UnixTime::now())
+        self.generate(synod_time::lockstep::system_time())
     }
 
     /// Returns a new id for the given time.
     pub fn next_at(&self, now: UnixTime) -> Ulid {
+        self.generate(now.into())
+    }
+
+    fn generate(&self, now: SystemTime) -> Ulid {
         lock(&self.0)
-            .generate_from_datetime(now.into())
+            .generate_from_datetime(now)
             .unwrap_or_else(ulid::Overflow::commit_overflow_random)
     }
 }

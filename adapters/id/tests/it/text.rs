@@ -10,6 +10,7 @@ crate::tests! { plain:
     pasted_text_is_read,
     an_id_that_is_none_names_the_cause,
     any_text_is_read_or_refused,
+    a_printed_text_is_read_as_a_pasted_one,
     serde_uses_text_unless_asked,
     decimal_kinds_print_and_read_their_numbers,
     a_decimal_kind_refuses_all_other_texts,
@@ -102,6 +103,27 @@ fn any_text_is_read_or_refused() {
         }
     }
     assert!((100..4000).contains(&read), "{read}");
+}
+
+fn a_printed_text_is_read_as_a_pasted_one() {
+    fn compare<K: Kind>(random: &mut Random) {
+        let bits = random.below(63);
+        let id = Id::<K>::try_from(random.below(2 << bits)).unwrap();
+        let mut text = id.to_string();
+        assert_eq!(text, format!("{id}"));
+        let at = random.below(text.len() as u64) as usize;
+        text.replace_range(at..=at, &char::from(random.below(256) as u8).to_string());
+        // Only the reader of pasted texts skips the space.
+        assert_eq!(Id::<K>::parse(&text), Id::parse(&format!(" {text}")));
+    }
+
+    let mut random = Random(3);
+    for _ in 0..5000 {
+        compare::<()>(&mut random);
+        compare::<LineItem>(&mut random);
+        compare::<Base10>(&mut random);
+        compare::<Ticket>(&mut random);
+    }
 }
 
 fn serde_uses_text_unless_asked() {
