@@ -70,8 +70,17 @@ pub struct SeatStatus {
     pub token: u64,
 }
 
+#[cfg(feature = "tokio")]
+impl<S: Scoped<Strength = Linearizable>> From<S> for Seats<S::Scope> {
+    /// Creates the seats of a store, with a `TokioClock`.
+    fn from(store: S) -> Self {
+        Self::new(store, synod_time::TokioClock::new())
+    }
+}
+
 impl<Scope> Seats<Scope> {
     /// Creates the seats of a store. `clock` times the refills and requests; the ids have the time of the operating system.
+    /// With the feature `tokio`, `Seats::from(store)` needs no clock.
     pub fn new(
         store: impl Scoped<Scope = Scope, Strength = Linearizable>,
         clock: impl Clock + 'static,

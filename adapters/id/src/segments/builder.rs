@@ -18,11 +18,11 @@ use crate::store::{Access, Change, check_name};
 /// The counters in a store. Each process reserves a range of numbers, a *segment*, and counts through it without a wall clock.
 ///
 /// ```
-/// use synod_id::{MemoryStore, Segments, TokioClock};
+/// use synod_id::{MemoryStore, Segments};
 ///
 /// # #[tokio::main(flavor = "current_thread")]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// let segments = Segments::new(MemoryStore::default(), TokioClock::new());
+/// let segments = Segments::from(MemoryStore::default());
 /// segments.start_at("tickets", 1).await?; // once, in a migration
 ///
 /// let (tickets, refills) = segments.take("tickets").await?;
@@ -41,8 +41,17 @@ pub struct Segments {
     end: u64,
 }
 
+#[cfg(feature = "tokio")]
+impl<S: Store<Strength = Linearizable>> From<S> for Segments {
+    /// Creates the counters of a store, with a `TokioClock`.
+    fn from(store: S) -> Self {
+        Self::new(store, synod_time::TokioClock::new())
+    }
+}
+
 impl Segments {
     /// Creates the counters of a store. `clock` times the refills and requests.
+    /// With the feature `tokio`, `Segments::from(store)` needs no clock.
     pub fn new(store: impl Store<Strength = Linearizable>, clock: impl Clock + 'static) -> Self {
         Self {
             access: Access::new(store, clock),
