@@ -7,14 +7,17 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use ferroid::base32::Base32Ext as _;
-use ferroid::generator::{AtomicSnowflakeGenerator, BasicSnowflakeGenerator, Poll};
-use ferroid::id::SnowflakeTwitterId;
-use ferroid::time::{CachedClock, TWITTER_EPOCH, TimeSource};
+use ferroid::generator::{
+    AtomicSnowflakeGenerator, BasicSnowflakeGenerator, LockMonoUlidGenerator, Poll,
+};
+use ferroid::id::{SnowflakeTwitterId, ULID};
+use ferroid::rand::ThreadRandom;
+use ferroid::time::{CachedClock, DirectClock, TWITTER_EPOCH, TimeSource};
 use synod_bench::{Bench, NoOptions, Result};
 use synod_bench_adapters::Pair;
 use synod_id::{
-    Generator, Id, Layout, MemoryStore, Reservation, Seats, Snowflake, TokioClock, UnixTime,
-    UuidV4, UuidV7, Worker,
+    Generator, Id, Layout, MemoryStore, Reservation, Seats, Snowflake, Ulids, UnixTime, UuidV4,
+    UuidV7, Worker,
 };
 use uuid::Uuid;
 
@@ -71,7 +74,7 @@ fn ids(bench: &Bench) -> Result {
         || ready(theirs.poll_id()),
     );
 
-    let seats = Seats::new(MemoryStore::default(), TokioClock::new()).workers(..);
+    let seats = Seats::from(MemoryStore::default()).workers(..);
     let ours = take(seats.clone().wall_clock(mock_now))?;
     let theirs = AtomicSnowflakeGenerator::new(1, MockClock);
     let (ours, theirs) = (black_box(&ours), black_box(&theirs));
@@ -98,6 +101,16 @@ fn ids(bench: &Bench) -> Result {
             || SnowflakeTwitterId::to_raw(patient()),
         );
     }
+
+    let ulids = Ulids::new();
+    let clock = DirectClock::<1>::with_epoch(Duration::ZERO);
+    let peer = LockMonoUlidGenerator::<ULID, _, _>::new(clock, ThreadRandom);
+    pair.compare(
+        "ULID",
+        || (),
+        || ulids.next(),
+        || peer.try_next_id(|_| wait()).expect("an id"),
+    );
 
     let id = ours.next()?;
     let same = SnowflakeTwitterId::from_raw(id.into());

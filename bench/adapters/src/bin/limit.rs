@@ -1,9 +1,12 @@
-//! Measures `synod-limit` beside `governor`. README.md has the method.
+//! Measures `synod-limit` beside `governor`, `recloser` and tokio. README.md has the method.
 
+use std::collections::VecDeque;
+use std::convert::Infallible;
+use std::future::{Ready, ready};
 use std::hint::black_box;
 use std::net::{IpAddr, Ipv4Addr};
 use std::num::NonZeroU32;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::task::{Context, Poll, Waker};
@@ -13,9 +16,19 @@ use foldhash::fast::RandomState;
 use governor::RateLimiter;
 use governor::middleware::StateInformationMiddleware;
 use governor::nanos::Nanos;
+use http::{Request, Response};
+use recloser::Recloser;
 use synod_bench::{Bench, NoOptions, Result};
-use synod_bench_adapters::{CPU, Pair, time_calls};
-use synod_limit::{Bucket, Instant, KeyedLimiter, Limiter, Operation, Quota};
+use synod_bench_adapters::{CPU, Pair, time, time_calls};
+use synod_limit::breaker::Breaker;
+use synod_limit::concurrency::Bulkhead;
+use synod_limit::{
+    Bucket, Instant, KeyedLimiter, Limiter, Operation, Quota, RateLimitLayer, TokioClock,
+};
+use tokio::sync::Semaphore;
+use tokio::time::timeout;
+use tower_layer::Layer as _;
+use tower_service::Service;
 
 /// A rate that no loop reaches.
 const RATE: NonZeroU32 = NonZeroU32::new(1_000_000_000).unwrap();
@@ -44,7 +57,16 @@ fn main() -> ExitCode {
     synod_bench::main("limit", |bench, NoOptions {}| {
         bucket(bench)?;
         keyed(bench)?;
-        clients(bench)
+        clients(bench)?;
+        vacancies(bench)?;
+        layer(bench)?;
+        breaker(bench);
+        bulkhead(bench)?;
+        let table = bench.table(
+            "memory",
+            "The heap that a keyed limiter keeps for each client",
+        );
+        table.count("limit-memory", &[])
     })
 }
 
@@ -190,6 +212,16 @@ fn clients(bench: &Bench) -> Result {
         [&filled(10_000, acquire), &filled(10_000, until_ready)],
     );
 
+    if bench.pick(true, false) {
+        let texts = Vec::from_iter((0..1_000_000).map(|number| format!("user-{number}")));
+        let check = |key: &u64| ours.check(&texts[*key as usize]).is_ok();
+        let check_key = |key: &u64| theirs.check_key(&texts[*key as usize]).is_ok();
+        compare(
+            "1000000 texts",
+            [&filled(1_000_000, check), &filled(1_000_000, check_key)],
+        );
+    }
+
     let ours = KeyedLimiter::new(quota)?;
     let theirs = RateLimiter::dashmap_with_hasher(same, RandomState::default());
     let address = |key: u64| IpAddr::from(Ipv4Addr::from_bits(key as u32));
@@ -210,6 +242,141 @@ fn clients(bench: &Bench) -> Result {
         || assert!(theirs.next().is_some_and(|key| check_key(&key))),
     );
     Ok(())
+}
+
+/// A caller takes the earliest vacancy of a queue, and leaves it again.
+fn vacancies(bench: &Bench) -> Result {
+    let table = bench.table("vacancies", "A caller of `acquire` that stops waiting");
+    for count in [10, 100, 1_000] {
+        let limiter = Limiter::new(Quota::per_hour(1))?;
+        limiter.check()?;
+        let wait = || waiting(limiter.acquire(1, Duration::MAX));
+        let callers = Vec::from_iter((0..count).map(|_| wait()));
+        // The units at the end of a queue would be given back.
+        let _last = wait();
+        drop(callers);
+        let case = format!("{count} vacancies");
+        for turn in table.turns(case, ["synod-limit"], bench.passes(3, 1)) {
+            turn.record([(CPU, time(20_000, || (0..20_000).for_each(|_| drop(wait()))))]);
+        }
+    }
+    Ok(())
+}
+
+fn layer(bench: &Bench) -> Result {
+    let pair = Pair {
+        table: bench.table(
+            "layer",
+            "An HTTP request that gets two fields about its quota",
+        ),
+        names: ["synod-limit", "governor"],
+        passes: bench.passes(9, 3),
+    };
+    let mut ours = RateLimitLayer::local(QUOTA, |_: &Request<()>| Some(7_u64))?.layer(Empty);
+    let theirs = RateLimiter::dashmap_with_hasher(SAME, RandomState::default())
+        .with_middleware::<StateInformationMiddleware>();
+    pair.compare(
+        "granted",
+        || (),
+        || at_once(ours.call(Request::new(()))),
+        || {
+            let state = theirs.check_key(&7_u64).expect("a grant");
+            let Ok(mut response) = at_once(Box::pin(Empty.call(Request::new(()))));
+            let headers = response.headers_mut();
+            headers.insert("x-ratelimit-limit", state.quota().burst_size().get().into());
+            headers.insert(
+                "x-ratelimit-remaining",
+                state.remaining_burst_capacity().into(),
+            );
+            response
+        },
+    );
+    Ok(())
+}
+
+fn breaker(bench: &Bench) {
+    let pair = Pair {
+        table: bench.table("breaker", "A call that succeeds in a circuit breaker"),
+        names: ["synod-limit", "recloser"],
+        passes: bench.passes(9, 3),
+    };
+    let ours = Breaker::default();
+    let theirs = Recloser::default();
+    let work = || black_box(Ok::<(), ()>(()));
+    let sides: [&dyn Fn(u64, u64) -> f64; 2] = [
+        &filled(1, |_| at_once(ours.call(async { work() })).is_ok()),
+        &filled(1, |_| theirs.call(work).is_ok()),
+    ];
+    in_turns(&pair, "one thread", 1, sides);
+    in_turns(&pair, "two threads", 2, sides);
+}
+
+fn bulkhead(bench: &Bench) -> Result {
+    let pair = Pair {
+        table: bench.table("bulkhead", "A permit that is taken and freed"),
+        names: ["synod-limit", "tokio"],
+        passes: bench.passes(9, 3),
+    };
+    let ours = Bulkhead::new(100)?;
+    let theirs = Semaphore::new(100);
+    let sides: [&dyn Fn(u64, u64) -> f64; 2] = [
+        &filled(1, |_| at_once(ours.acquire()).is_ok()),
+        &filled(1, |_| at_once(theirs.acquire()).is_ok()),
+    ];
+    in_turns(&pair, "one thread", 1, sides);
+    in_turns(&pair, "two threads", 2, sides);
+
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_time()
+        .build()?;
+    let _timers = runtime.enter();
+    let ours = Bulkhead::builder(1).queue(1_001, Duration::from_hours(1));
+    let (ours, theirs) = (ours.build(TokioClock::new())?, Semaphore::new(1));
+    let ours = queued(|| ours.acquire());
+    let theirs = queued(|| timeout(Duration::from_hours(1), theirs.acquire()));
+    pair.compare("1000 waiters", || (), ours, theirs);
+    Ok(())
+}
+
+/// Returns a step in which a new caller joins 1,000 waiters, and the first of them gets the permit.
+fn queued<T, E, F: Future<Output = std::result::Result<T, E>>>(
+    acquire: impl Fn() -> F,
+) -> impl FnMut() {
+    let mut permit = at_once(acquire()).ok();
+    let mut queue = VecDeque::from_iter((0..1_000).map(|_| waiting(acquire())));
+    move || {
+        queue.push_back(waiting(acquire()));
+        drop(permit.take().expect("a permit"));
+        permit = queue.pop_front().and_then(|first| at_once(first).ok());
+    }
+}
+
+/// A service that answers at once.
+#[derive(Clone)]
+struct Empty;
+
+impl Service<Request<()>> for Empty {
+    type Response = Response<String>;
+    type Error = Infallible;
+    type Future = Ready<std::result::Result<Self::Response, Infallible>>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<std::result::Result<(), Infallible>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, _: Request<()>) -> Self::Future {
+        ready(Ok(Response::default()))
+    }
+}
+
+/// Returns a future after its first poll, in which it must wait.
+fn waiting<F: Future>(future: F) -> Pin<Box<F>> {
+    let mut future = Box::pin(future);
+    let poll = future
+        .as_mut()
+        .poll(&mut Context::from_waker(Waker::noop()));
+    assert!(poll.is_pending(), "the caller must wait");
+    future
 }
 
 /// Measures two results of [`filled`].
