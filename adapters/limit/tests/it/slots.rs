@@ -90,9 +90,10 @@ fn keys_answer_as_their_own_buckets_while_slots_change_owners() {
             }));
             let key = rng.below(20 + step / 8) as usize;
             for _ in 0..rng.within(1, 3) {
-                let take = Take(rng.within(1, 2) as u32);
-                let expected = buckets[key].apply(clock.now(), take);
-                assert_eq!(limiter.apply(&key, take), expected, "seed {seed}");
+                // Only the table answers a `Peek`, so it must know what the slot has granted.
+                let operation = *rng.pick(&[Take(1), Take(1), Take(2), Peek(1)]).unwrap();
+                let expected = buckets[key].apply(clock.now(), operation);
+                assert_eq!(limiter.apply(&key, operation), expected, "seed {seed}");
             }
         }
     }
