@@ -9,6 +9,7 @@ mod queues;
 mod s3fifo;
 mod schedule;
 mod slab;
+mod slot;
 mod tickets;
 mod timers;
 
@@ -20,6 +21,6 @@ pub use tickets::LoadTicket;
 pub(crate) use {
     queues::{Queue, Queues},
     schedule::Schedule,
-    slab::Slot,
+    slot::Slot,
     tickets::Tickets,
 };

@@ -10,7 +10,8 @@ use core::time::Duration;
 use synod_time::Instant;
 
 use super::order::{Order, Policy};
-use super::slab::{Entry, Slab, Slot};
+use super::slab::Slab;
+use super::slot::{Entry, Slot};
 use super::tickets::{LoadTicket, Tickets};
 use super::timers::Timers;
 use crate::builder::Builder;

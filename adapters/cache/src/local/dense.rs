@@ -6,7 +6,7 @@ use core::num::NonZeroU64;
 
 use hashbrown::HashTable;
 
-use super::slab::{Entry, OCCUPIED, Slot};
+use super::slot::{Entry, OCCUPIED, Slot};
 
 /// Each stored hash has this bit, so that an empty cell needs no tag. The bit chooses no bucket.
 const MARK: NonZeroU64 = NonZeroU64::new(1 << 56).unwrap();

@@ -4,7 +4,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use super::queues::{MAIN, Queues};
-use super::slab::Slot;
+use super::slot::Slot;
 use crate::planted::planted;
 
 #[derive(Default)]

@@ -3,7 +3,8 @@
 use super::lfu::Lfu;
 use super::queues::{MAIN, Queue, Queues};
 use super::s3fifo::S3Fifo;
-use super::slab::{Slab, Slot};
+use super::slab::Slab;
+use super::slot::Slot;
 use crate::planted::planted;
 
 /// The most hits whose moves LRU delays.

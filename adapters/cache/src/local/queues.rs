@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use super::slab::Slot;
+use super::slot::Slot;
 
 /// A queue, and the slot of its sentinel. Only S3-FIFO uses the small one.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]

@@ -3,7 +3,8 @@
 use alloc::vec::Vec;
 
 use super::queues::{Queue, Queues};
-use super::slab::{Slab, Slot};
+use super::slab::Slab;
+use super::slot::Slot;
 use crate::planted::planted;
 
 const MAX_HITS: u8 = 3;

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use synod_time::Instant;
 
 use super::queues::{MAIN, Queue, Queues};
-use super::slab::Slot;
+use super::slot::Slot;
 
 /// The children of a node of the heap.
 const ARITY: usize = 4;

@@ -5,7 +5,7 @@ use core::time::Duration;
 use synod_time::Instant;
 
 use super::schedule::{Schedule, earlier};
-use super::slab::Slot;
+use super::slot::Slot;
 use crate::planted::planted;
 
 /// The two timers of each entry. In one schedule, the two lengths would upset its order.
