@@ -112,6 +112,10 @@ impl Crate {
         let mut modules = BTreeMap::new();
         for (path, text) in tree.files(&src, ".rs") {
             let inside = path[src.len()..].trim_end_matches(".rs");
+            // Unit tests may use the whole crate.
+            if inside.split('/').any(|name| name == "tests") {
+                continue;
+            }
             let mut module: Path = inside.split('/').map(String::from).collect();
             if matches!(
                 module.last().map(String::as_str),
@@ -195,7 +199,14 @@ impl Crate {
 /// The words and signs of a file, without comments, strings and its test module.
 fn tokens(text: &str) -> Vec<String> {
     let code = code_only(text);
-    let end = code.find("#[cfg(test)]\nmod ").unwrap_or(code.len());
+    let has_body = |at: &usize| {
+        code[*at..]
+            .lines()
+            .nth(1)
+            .is_some_and(|it| it.ends_with('{'))
+    };
+    let mut test_modules = code.match_indices("#[cfg(test)]\nmod ").map(|(at, _)| at);
+    let end = test_modules.find(has_body).unwrap_or(code.len());
     let mut tokens: Vec<String> = Vec::new();
     let mut in_word = false;
     for c in code[..end].chars() {

@@ -73,6 +73,18 @@ const CASES: &[Case] = &[
         "raft/src: one, two need each other",
     ),
     (
+        "no two modules need each other",
+        |tree| {
+            let test_module = "#[cfg(test)]\nmod checks;\n";
+            tree.put(
+                "raft/src/one.rs",
+                &format!("{test_module}use crate::two::Two;\n"),
+            );
+            tree.put("raft/src/two.rs", "struct Two(super::one::One);\n");
+        },
+        "raft/src: one, two need each other",
+    ),
+    (
         "core imports downwards",
         |tree| {
             tree.put(
