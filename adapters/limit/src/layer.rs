@@ -274,7 +274,7 @@ fn describe(
     }
     headers.insert(RATE_LIMIT, value(limit));
     if let Some(quota) = quota {
-        headers.insert(RATE_LIMIT_POLICY, policy.of(quota));
+        headers.append(RATE_LIMIT_POLICY, policy.of(quota));
     }
 }
 

@@ -58,7 +58,8 @@ impl Slots {
         let Some(arrival) = self.pace.arrival(&entry.usage, &entry.quota) else {
             return;
         };
-        let needed = sets.next_power_of_two().ilog2() as u8;
+        // Level 0 has no set.
+        let needed = sets.max(2).next_power_of_two().ilog2() as u8;
         if needed > self.level.load(Acquire) {
             self.levels[usize::from(needed)]
                 .get_or_init(|| (0..1_usize << needed).map(|_| Set::default()).collect());

@@ -194,6 +194,18 @@ fn the_layer_takes_the_cost_of_each_request() {
 }
 
 #[test]
+fn the_layer_keeps_a_policy_that_the_service_has_set() {
+    let daily = r#""daily";q=1000;w=86400"#;
+    let handler = async move || ([("ratelimit-policy", daily)], "hello");
+    let limiter = KeyedLimiter::<u8, _>::with_clock(Quota::per_minute(1), ManualClock::new());
+    let layer = RateLimitLayer::new(Arc::new(limiter.unwrap()), |_: &Request<Body>| Some(0));
+    let mut app: Router = Router::new().route("/", get(handler)).layer(layer);
+    let response = at_once(app.call(request("/"))).unwrap();
+    let policies = Vec::from_iter(response.headers().get_all("ratelimit-policy"));
+    assert_eq!(policies, [daily, r#""default";q=1;w=60"#]);
+}
+
+#[test]
 fn stacked_layers_announce_the_tighter_quota() {
     let stack = |outer: &str, inner: &str| {
         let layer = |quota: &str| {
