@@ -172,13 +172,17 @@ impl Refused {
     }
 
     /// Returns the value of the HTTP field `RateLimit`, or `None` unless the quota is used up or
-    /// zero.
+    /// zero. A refusal does not know how many units are left, so `r` is 0.
     #[must_use]
     pub fn header(&self) -> Option<String> {
+        self.header_with(0)
+    }
+
+    pub(crate) fn header_with(&self, remaining: u32) -> Option<String> {
         if *self == Self::Blocked {
             return Some("\"default\";r=0".into());
         }
-        self.retry_after().map(|seconds| header(0, seconds))
+        self.retry_after().map(|seconds| header(remaining, seconds))
     }
 }
 

@@ -211,7 +211,16 @@ where
             let quota = quota.as_ref();
             let allowance = match limiter.admit(&key, units).await {
                 Ok(allowance) => allowance,
-                Err(error) => return Ok(refusal.map(refuse(error, quota, policy))),
+                Err(error) => {
+                    // Fewer units than the cost were left, even if more are back by now.
+                    let remaining = match error {
+                        Error::Refused(Refused::Wait(_)) if units > 1 => {
+                            limiter.remaining(&key).min(units - 1)
+                        }
+                        _ => 0,
+                    };
+                    return Ok(refusal.map(refuse(error, remaining, quota, policy)));
+                }
             };
             request.extensions_mut().insert(allowance);
             let mut response = call_when_ready(inner, request).await?;
@@ -222,7 +231,12 @@ where
     }
 }
 
-fn refuse(error: Error, quota: Option<&Quota>, policy: &PolicyField) -> Response<String> {
+fn refuse(
+    error: Error,
+    remaining: u32,
+    quota: Option<&Quota>,
+    policy: &PolicyField,
+) -> Response<String> {
     let mut response = match &error {
         Error::Refused(Refused::Wait(_) | Refused::Blocked | Refused::TooLarge { .. }) => {
             respond(StatusCode::TOO_MANY_REQUESTS, &error)
@@ -237,7 +251,7 @@ fn refuse(error: Error, quota: Option<&Quota>, policy: &PolicyField) -> Response
     match &error {
         Error::Refused(refused) => {
             headers.extend(refused.retry_after().map(|wait| (RETRY_AFTER, wait.into())));
-            describe(headers, refused.header(), quota, policy);
+            describe(headers, refused.header_with(remaining), quota, policy);
         }
         Error::Store(_) => headers.extend([(RETRY_AFTER, 1.into())]),
         Error::KeyTooLong(_) => {}
@@ -343,6 +357,12 @@ pub trait Admit: Send + Sync + 'static {
     fn quota(&self, _key: &Self::Key) -> Option<Quota> {
         None
     }
+
+    /// Returns the units that a key has left, for `r` in the refusal of a request that costs more.
+    /// The default is 0, which [`Distributed`] keeps to save a second round trip.
+    fn remaining(&self, _key: &Self::Key) -> u32 {
+        0
+    }
 }
 
 impl<K, C> Admit for KeyedLimiter<K, C>
@@ -368,6 +388,11 @@ where
 
     fn quota(&self, key: &K::Owned) -> Option<Quota> {
         self.quota_of(key.borrow())
+    }
+
+    fn remaining(&self, key: &K::Owned) -> u32 {
+        let decision = self.apply(key.borrow(), Operation::Peek(0));
+        decision.map_or(0, |allowance| allowance.remaining)
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::convert::Infallible;
 use std::future::{Ready, ready};
+use std::iter::zip;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::task::{Context, Poll};
@@ -171,16 +172,27 @@ fn the_layer_takes_the_cost_of_each_request() {
     };
 
     let clock = ManualClock::new();
-    for mut app in both(Quota::per_minute(10), &clock) {
+    let refusals = [r#""default";r=3;t=12"#, r#""default";r=0;t=12"#];
+    for (mut app, refusal) in zip(both(Quota::per_minute(10), &clock), refusals) {
         for (uri, expected) in [
             ("/?11", (429, "", "")),
             ("/?7", (200, r#""default";r=3;t=6"#, "")),
             ("/?0", (200, r#""default";r=3;t=6"#, "")),
-            ("/?5", (429, r#""default";r=0;t=12"#, "12")),
+            ("/?5", (429, refusal, "12")),
             ("/?3", (200, r#""default";r=0;t=6"#, "")),
         ] {
             assert_eq!(summary(&at_once(app.call(request(uri))).unwrap()), expected);
         }
+    }
+    for quota in ["10/min fixed-window", "10/min sliding-log", "20/s, 10/h"] {
+        let [mut app, _] = both(quota.parse().unwrap(), &clock);
+        let mut call = |uri| at_once(app.call(request(uri))).unwrap();
+        assert_eq!(call("/?6").status(), 200);
+        let refusal = call("/?6");
+        let (status, limit, wait) = summary(&refusal);
+        let expected = format!(r#""default";r=4;t={wait}"#);
+        assert_eq!((status, limit), (429, &*expected), "{quota}");
+        assert_eq!(call("/?4").status(), 200);
     }
     for mut app in both(Quota::leaky_queue(1, ms(100), 5), &clock) {
         assert_eq!(at_once(app.call(request("/?3"))).unwrap().status(), 200);
