@@ -12,8 +12,9 @@ use std::time::Duration;
 use clap::ValueEnum;
 use synod::lock::MemoryLocks;
 use synod::node::clock::TokioClock;
+use synod_bench::load;
 use synod_bench::{Bench, Recorder, Result, directory, exit_code};
-use synod_bench_servers::{Cluster, System, delay, load, postgres};
+use synod_bench_servers::{Cluster, System, delay, postgres};
 
 use contention::{RATE, Work};
 use stores::{Redis, Replicas, Store, start_node, start_postgres};
