@@ -292,7 +292,8 @@ impl<K: Hash + Eq, V> LocalCache<K, V> {
         self.notify();
     }
 
-    /// Changes the capacity, and removes entries until the others fit. The tables keep their size.
+    /// Changes the capacity, and removes entries until the others fit. If the tables are then
+    /// more than half empty, they shrink. No other removal shrinks them.
     ///
     /// # Errors
     ///
@@ -303,6 +304,10 @@ impl<K: Hash + Eq, V> LocalCache<K, V> {
         self.order.set_capacity(capacity);
         while self.weight() > capacity {
             self.evict(now);
+        }
+        if let Some(new) = self.slab.shrink() {
+            self.order.renumber(&new);
+            self.timers.renumber(&new);
         }
         self.notify();
         Ok(())

@@ -4,7 +4,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use super::queues::{MAIN, Queues};
-use super::slot::Slot;
+use super::slot::{Renumbering, Slot};
 use crate::planted::planted;
 
 #[derive(Default)]
@@ -40,6 +40,13 @@ impl Lfu {
             };
         }
         queues.remove(slot);
+    }
+
+    pub(super) fn renumber(&mut self, new: &Renumbering) {
+        new.column(&mut self.hits);
+        for slot in self.last.values_mut() {
+            *slot = new.slot(*slot);
+        }
     }
 
     fn insert(&mut self, queues: &mut Queues, slot: Slot, hits: u64) {

@@ -4,7 +4,7 @@ use super::lfu::Lfu;
 use super::queues::{MAIN, Queue, Queues};
 use super::s3fifo::S3Fifo;
 use super::slab::Slab;
-use super::slot::Slot;
+use super::slot::{Renumbering, Slot};
 use crate::planted::planted;
 
 /// The most hits whose moves LRU delays.
@@ -73,6 +73,16 @@ impl Order {
     pub(super) fn set_capacity(&mut self, capacity: u64) {
         if let State::S3Fifo(s3) = &mut self.state {
             s3.set_capacity(capacity);
+        }
+    }
+
+    pub(super) fn renumber(&mut self, new: &Renumbering) {
+        self.settle();
+        self.queues.renumber(new);
+        match &mut self.state {
+            State::Fifo | State::Lru => {}
+            State::Lfu(lfu) => lfu.renumber(new),
+            State::S3Fifo(s3) => s3.renumber(new),
         }
     }
 

@@ -1,8 +1,9 @@
 //! Two doubly linked queues of slots in one array.
 
 use alloc::vec::Vec;
+use core::iter::successors;
 
-use super::slot::Slot;
+use super::slot::{Renumbering, Slot};
 
 /// A queue, and the slot of its sentinel. Only S3-FIFO uses the small one.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -65,6 +66,15 @@ impl Queues {
     #[inline]
     pub(crate) fn remove(&mut self, slot: Slot) {
         unlink(&mut self.0, slot);
+    }
+
+    pub(super) fn renumber(&mut self, new: &Renumbering) {
+        let earlier = core::mem::replace(self, Self::new());
+        for queue in [Queue::Main, Queue::Small] {
+            for slot in successors(earlier.front(queue), |slot| earlier.next(*slot)) {
+                self.push_back(queue, new.slot(slot));
+            }
+        }
     }
 
     /// Moves slots to the back of the main queue, one after another.

@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use super::queues::{Queue, Queues};
 use super::slab::Slab;
-use super::slot::Slot;
+use super::slot::{Renumbering, Slot};
 use crate::planted::planted;
 
 const MAX_HITS: u8 = 3;
@@ -39,6 +39,13 @@ impl S3Fifo {
     pub(super) fn set_capacity(&mut self, capacity: u64) {
         self.main_share = main_share(capacity);
         self.make_room_for_ghost(0);
+        if let Some(new) = self.ghosts.shrink() {
+            self.ghost_queue.renumber(&new);
+        }
+    }
+
+    pub(super) fn renumber(&mut self, new: &Renumbering) {
+        new.column(&mut self.marks);
     }
 
     /// Returns the queue for a new key, and forgets its ghost.

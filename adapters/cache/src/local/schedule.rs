@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use synod_time::Instant;
 
 use super::queues::{MAIN, Queue, Queues};
-use super::slot::Slot;
+use super::slot::{Renumbering, Slot};
 
 /// The children of a node of the heap.
 const ARITY: usize = 4;
@@ -93,6 +93,15 @@ impl Schedule {
         let queued = self.in_order.front(Queue::Main);
         let queued = queued.and_then(|slot| Some((self.end(slot)?, slot)));
         earlier(queued, self.out_of_order.first().copied())
+    }
+
+    pub(super) fn renumber(&mut self, new: &Renumbering) {
+        new.column(&mut self.timers);
+        self.in_order.renumber(new);
+        self.out_of_order.shrink_to_fit();
+        for (_, slot) in &mut self.out_of_order {
+            *slot = new.slot(*slot);
+        }
     }
 
     /// Moves the timer at an index of the heap, if there is any, up or down to its place.

@@ -7,7 +7,7 @@ use core::mem::replace;
 use hashbrown::HashTable;
 
 use super::dense::Dense;
-use super::slot::{Entry, OCCUPIED, Slot};
+use super::slot::{Entry, OCCUPIED, Renumbering, Slot};
 
 /// The most entries. Slots have 32 bits, and the queues need two numbers for themselves.
 const MAX_ENTRIES: usize = u32::MAX as usize - 2;
@@ -188,6 +188,22 @@ impl<K, V> Slab<K, V> {
             let entry = self.table.get_bucket(bucket).expect(OCCUPIED);
             self.headers[entry.slot.index()].bucket = bucket;
         }
+    }
+
+    /// Moves the entries to tables of their own size, if most slots are free. The removals that
+    /// have freed them pay for the pass.
+    pub(super) fn shrink(&mut self) -> Option<Renumbering> {
+        if self.free.len() <= self.len {
+            return None;
+        }
+        let slots = Vec::from_iter(self.iter().map(|(slot, _)| slot));
+        let mut earlier = replace(self, Self::new(self.dense.is_some()));
+        for &slot in &slots {
+            let (hash, weight) = (earlier.hash(slot), earlier.weight(slot));
+            let (key, value) = earlier.remove(slot);
+            self.insert(hash, key, value, weight);
+        }
+        Some(Renumbering(slots))
     }
 
     /// Returns a hash by which a slab of the same layout finds the key of a slot.

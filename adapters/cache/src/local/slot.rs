@@ -38,6 +38,24 @@ impl Slot {
     }
 }
 
+/// The occupied slots in ascending order. Their new numbers are in the same order, without gaps.
+pub(super) struct Renumbering(pub(super) Vec<Slot>);
+
+impl Renumbering {
+    pub(super) fn slot(&self, old: Slot) -> Slot {
+        Slot(Slot::FIRST.0 + self.0.binary_search(&old).expect(OCCUPIED) as u32)
+    }
+
+    /// Moves the elements of a column to their new slots, and frees the rest.
+    pub(super) fn column<T: Copy + Default>(&self, column: &mut Vec<T>) {
+        let earlier = core::mem::take(column);
+        let values = self.0.iter().map_while(|old| earlier.get(old.index()));
+        for (value, new) in values.zip(Slot::FIRST.0..) {
+            Slot(new).set(column, *value);
+        }
+    }
+}
+
 pub(super) struct Entry<K, V> {
     pub(super) key: K,
     pub(super) value: V,

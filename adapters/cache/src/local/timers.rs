@@ -5,7 +5,7 @@ use core::time::Duration;
 use synod_time::Instant;
 
 use super::schedule::{Schedule, earlier};
-use super::slot::Slot;
+use super::slot::{Renumbering, Slot};
 use crate::planted::planted;
 
 /// The two timers of each entry. In one schedule, the two lengths would upset its order.
@@ -85,6 +85,11 @@ impl Timers {
         }
         let (end, slot) = earlier(self.live.first(), self.idle.first())?;
         (now >= end).then_some(slot)
+    }
+
+    pub(super) fn renumber(&mut self, new: &Renumbering) {
+        self.live.renumber(new);
+        self.idle.renumber(new);
     }
 
     pub(super) fn next(&self) -> Option<Instant> {
