@@ -1,7 +1,8 @@
 //! The errors of placements. A constructor or a change that fails has no effect.
 
 use alloc::boxed::Box;
-use alloc::string::String;
+use alloc::format;
+use alloc::string::{String, ToString as _};
 use core::ops::RangeInclusive;
 
 use crate::NodeId;
@@ -34,7 +35,7 @@ pub enum PlacementError {
     #[error("{0} does not exist")]
     Unknown(NodeId),
     /// A [`NamedRing`](crate::NamedRing) cannot take a node.
-    #[error("the ring cannot take {name:?}: {why}")]
+    #[error("the ring cannot take {name:?}: {}", without_id(why))]
     Named {
         /// The name of the node.
         name: String,
@@ -82,6 +83,17 @@ pub enum PlacementError {
     /// ring than that of the proxy.
     #[error("the name of {0} must be `HOST:PORT` or `HOST:PORT NAME`; give the weight to the node")]
     WeightInName(NodeId),
+}
+
+/// Returns the text of an error for a user who knows the node by its name.
+fn without_id(why: &PlacementError) -> String {
+    if let PlacementError::Duplicate(_) = why {
+        "its name is listed twice".into()
+    } else if let PlacementError::Weight { weight, .. } = why {
+        format!("its weight ({weight}) must be between 1 and {MAX_WEIGHT}")
+    } else {
+        why.to_string()
+    }
 }
 
 /// Checks that the number with the name `what` is in `range`.

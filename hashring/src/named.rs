@@ -10,6 +10,7 @@ use crate::NodeId;
 use crate::error::PlacementError;
 use crate::hash::KeyHash;
 use crate::layout::Layout;
+use crate::limits::MAX_REPLICAS;
 use crate::node::Node;
 use crate::placement::Placement as _;
 use crate::plan::Plan;
@@ -161,7 +162,11 @@ impl<N: Named> NamedRing<N> {
         Some(&self.nodes[position])
     }
 
-    /// Returns the nodes that should store `key`, as [`replicas`](crate::Placement::replicas) does.
+    /// Returns the nodes that should store `key`, as [`replicas`](crate::Placement::replicas) does,
+    /// but without its limit: `usize::MAX` copies are all nodes, in the order for a failover.
+    ///
+    /// Each further group of [`MAX_REPLICAS`] is chosen as if the earlier nodes were down. That
+    /// allocates and visits every node, but only when the iterator reaches the group.
     pub fn replicas<K: AsRef<[u8]>>(
         &self,
         key: K,
@@ -169,9 +174,18 @@ impl<N: Named> NamedRing<N> {
     ) -> impl Iterator<Item = &N> + use<'_, N, K> {
         let key = KeyHash::of(key.as_ref());
         let ids = self.by_id().map(|ring| ring.replicas(key, copies));
-        ids.unwrap_or_default()
-            .into_iter()
-            .filter_map(|id| self.node(id))
+        let (mut group, mut at, mut earlier) = (ids.unwrap_or_default(), 0, Vec::new());
+        core::iter::from_fn(move || {
+            if at == MAX_REPLICAS && earlier.len() + at < copies {
+                earlier.extend_from_slice(&group);
+                let ring = self.by_id()?;
+                let rest = ring.nodes().with_down(earlier.iter().copied());
+                (group, at) = (ring.replicas_among(key, copies - earlier.len(), &rest), 0);
+            }
+            let id = *group.get(at)?;
+            at += 1;
+            self.node(id)
+        })
     }
 
     /// Adds a node.
@@ -219,17 +233,33 @@ impl<N: Named> NamedRing<N> {
     }
 }
 
+/// Refuses a layout that would leave out some of the nodes that [`NamedRing::replicas`] returns.
+fn listed(copies: usize) -> usize {
+    assert!(
+        copies <= MAX_REPLICAS,
+        "the number of copies ({copies}) must be at most {MAX_REPLICAS} in a plan or a table"
+    );
+    copies
+}
+
 /// A ring with a number of copies. In an empty one, no key has nodes.
+///
+/// # Panics
+///
+/// If there are more copies than [`MAX_REPLICAS`].
 impl<N: Named> Layout for (&NamedRing<N>, usize) {
     type Span = HashRange;
 
     fn around(&self, key: &KeyHash) -> (HashRange, Replicas) {
-        let around = self.0.by_id().map(|ring| (ring, self.1).around(key));
+        let around = self
+            .0
+            .by_id()
+            .map(|ring| (ring, listed(self.1)).around(key));
         around.unwrap_or_else(|| (HashRange::ALL, Replicas::default()))
     }
 
     fn rule(&self) -> Option<(&dyn Any, usize)> {
-        Some((self.0.by_id()?, self.1))
+        Some((self.0.by_id()?, listed(self.1)))
     }
 
     fn differences(&self, rule: &dyn Any, copies: usize) -> Option<Vec<HashRange>> {

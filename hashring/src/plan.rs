@@ -89,6 +89,11 @@ impl<S: Span> Plan<S> {
     /// Between two rings, it compares the lists of nodes and then visits only the ranges of those
     /// that differ. It visits all ranges of a table, and of rings whose replicas are spread
     /// differently, for example because a third zone has joined.
+    ///
+    /// # Panics
+    ///
+    /// If a [`NamedRing`](crate::NamedRing) has more copies than [`MAX_REPLICAS`](crate::MAX_REPLICAS).
+    /// For a [`Ring`](crate::Ring), a greater number counts as that limit.
     pub fn between(old: impl Layout<Span = S>, new: impl Layout<Span = S>) -> Self {
         let mut moves: Vec<Move<S>> = Vec::new();
         let differences = new

@@ -1,7 +1,9 @@
 //! Rings of nodes with names.
 
+use std::collections::BTreeSet;
+
 use proptest::prelude::*;
-use synod_hashring::{KeyHash, Named, NamedRing, Node, NodeId, Placement, Plan, Ring};
+use synod_hashring::{KeyHash, MAX_WEIGHT, Named, NamedRing, Node, NodeId, Placement, Plan, Ring};
 
 fn id(name: &str) -> NodeId {
     NodeId(KeyHash::of(name.as_bytes()).0)
@@ -97,4 +99,47 @@ fn a_refusal_names_the_node_and_changes_nothing() {
         );
     }
     assert_eq!(ring, NamedRing::new(nodes).unwrap());
+}
+
+#[test]
+fn a_refusal_shows_no_id() {
+    let text = |node| NamedRing::new([("a", 1), node]).unwrap_err().to_string();
+    let twice = r#"the ring cannot take "a": its name is listed twice"#;
+    assert_eq!(text(("a", 1)), twice);
+    let light = r#"the ring cannot take "b": its weight (0) must be between 1 and "#;
+    assert_eq!(text(("b", 0)), format!("{light}{MAX_WEIGHT}"));
+}
+
+#[test]
+fn a_walk_reaches_as_many_nodes_as_it_asks_for() {
+    let server = |number: u32| Server {
+        name: format!("cache-{number}"),
+        number: number % 5,
+    };
+    let zoned = NamedRing::new((0..40).map(server)).unwrap();
+    let plain = NamedRing::new((0..40).map(|number| server(number).name)).unwrap();
+    for key in ["a", "b", "c"] {
+        let hash = KeyHash::of(key.as_bytes());
+        let walk = |copies| Vec::from_iter(zoned.replicas(key, copies).map(|it| id(&it.name)));
+        let all = walk(usize::MAX);
+        assert_eq!((all.len(), BTreeSet::from_iter(&all).len()), (40, 40));
+        assert_eq!(all[..16], *zoned.by_id().unwrap().replicas(hash, 16));
+        (0..=40).for_each(|copies| assert_eq!(walk(copies), all[..copies]));
+
+        // Without zones, each node is the home of the key once the earlier ones have left.
+        let mut rest = plain.clone();
+        for node in plain.replicas(key, 40) {
+            assert_eq!(rest.get(key), Some(node));
+            rest.remove(node);
+        }
+        assert!(rest.nodes().is_empty());
+    }
+}
+
+#[test]
+#[should_panic(expected = "the number of copies (17) must be at most 16")]
+fn a_plan_refuses_more_copies_than_a_move_can_list() {
+    let ring = NamedRing::new((0..20).map(|number| number.to_string())).unwrap();
+    assert!(Plan::between((&ring, 16), (&ring, 16)).is_empty());
+    Plan::between((&ring, 16), (&ring, 17));
 }
