@@ -35,8 +35,9 @@ const PARTS: [&str; 12] = [
 /// This part has a workspace of its own.
 const EMBEDDED: &str = "embedded";
 
-/// Each of these builds synod once more, so `--quick` runs it only if it is named.
-const SLOW_TO_BUILD: [&str; 2] = [EMBEDDED, "count"];
+/// These build the server, which takes longer than all other parts. `--quick` runs them only if
+/// they are named.
+const SLOW_TO_BUILD: [&str; 5] = [EMBEDDED, "service", "count", "lock", "outbox"];
 
 /// Compares synod with its peers, and writes the results as JSON and as a page with plots.
 #[derive(Parser)]
@@ -45,7 +46,7 @@ struct Options {
     /// The parts to run [default: all]
     #[arg(value_parser = PARTS)]
     parts: Vec<String>,
-    /// Fewer passes and cases, and one build: `embedded` and `count` run only if named
+    /// Fewer passes and cases; the parts that start servers run only if they are named
     #[arg(long)]
     quick: bool,
     /// Passes over all subjects
