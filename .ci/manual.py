@@ -20,11 +20,12 @@ from pathlib import Path
 
 FOLDER = Path(__file__).resolve().parent.parent / "docs/operating"
 
-# Each page continues in the shell of the earlier ones, and with their cluster.
-PAGES = ["starting.md", "restarting.md", "replacing.md", "backup.md", "recovery.md", "witness.md", "sites.md", "tls.md"]
+# Each page continues in the shell of the earlier ones, and with their cluster. The output in recovery.md shows the snapshot
+# that the restore has left.
+PAGES = ["starting.md", "backup.md", "recovery.md", "sites.md", "tls.md"]
 
-# The commands that precede a page which starts a cluster of its own.
-PREPARATIONS = dict.fromkeys(["witness.md", "sites.md"], "for n in 0 1 2; do stop $n; done\nrm -r data\n")
+# The commands that precede a section which starts a cluster of its own.
+PREPARATIONS = dict.fromkeys(["Starting with a witness", "Starting with a standby"], "for n in 0 1 2; do stop $n; done\nrm -r data\n")
 
 SECONDS = 240
 
@@ -43,6 +44,13 @@ def steps(page: str) -> list[Step]:
         elif language == "sh" and not text.lstrip().startswith("cargo install"):
             found.append(Step(text))
     return found
+
+
+def prepared(page: str) -> str:
+    """Returns the page with each preparation as a block below its heading."""
+    for heading, commands in PREPARATIONS.items():
+        page = page.replace(f"# {heading}\n", f"# {heading}\n```sh\n{commands}```\n")
+    return page
 
 
 def missing_words(shown: str, printed: str) -> set[str]:
@@ -78,11 +86,7 @@ def run(script: str, programs: Path, work: Path) -> bool:
 
 
 def main(programs: str) -> int:
-    typed: list[tuple[str, Step]] = []
-    for page in PAGES:
-        if page in PREPARATIONS:
-            typed.append((page, Step(PREPARATIONS[page])))
-        typed += [(page, step) for step in steps((FOLDER / page).read_text())]
+    typed = [(page, step) for page in PAGES for step in steps(prepared((FOLDER / page).read_text()))]
     script = "".join(f"{{\n{step.commands}}} >{number}.out 2>&1\n" for number, (_, step) in enumerate(typed))
     with ExitStack() as stack:
         work = Path(stack.enter_context(tempfile.TemporaryDirectory()))
