@@ -1,4 +1,4 @@
-//! Every message in the tables of the manual is provoked on real servers.
+//! Every message in the tables of the manual and in `unlisted` is provoked on real servers.
 //!
 //! A scene adds lines to its log: events, and errors after `start: ` or `stopped: `.
 
@@ -8,6 +8,7 @@ mod large;
 mod names;
 mod peers;
 mod tls;
+mod unlisted;
 mod waits;
 
 use std::path::Path;
@@ -80,7 +81,8 @@ async fn a_server_prints_every_message_of_its_page() {
         // Last, because it sends a part at each heartbeat, and other scenes delay those.
         large::slow_transfer,
     ];
-    assert_printed("reference/messages.md", &scenes, KINDS).await;
+    let further = [KINDS, unlisted::MESSAGES].concat();
+    assert_printed("reference/messages.md", &scenes, &further).await;
 }
 
 #[tokio::test]
