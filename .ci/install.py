@@ -30,7 +30,7 @@ TABLES = ROOT / "servers/synod/examples/tables.rs"
 # The page on own I/O has the reader copy two programs from here, with their modules.
 OWN_IO = ROOT / "base/node/examples/own_io"
 
-# The page on shards has the reader copy all files of this example.
+# The page on groups has the reader copy all files of this example.
 SHARDS = ROOT / "servers/synod/examples/shards"
 
 
@@ -45,10 +45,10 @@ def program(page: Path) -> str:
         return TRANSPORT_MAIN
     if page.name == "tables.md":
         return TABLES.read_text().partition("#[tokio::main")[0] + "fn main() {}"
-    if page.name == "shards.md":
+    if page.name == "groups.md":
         return (SHARDS / "main.rs").read_text()
     code = blocks(page, "rust")
-    if page.name in ("registry.md", "services.md"):
+    if page.name == "services.md":
         return "".join(code)
     return "".join([*code[:2], GUIDE_MAIN]) if page.name == "guide.md" else code[0]
 
@@ -71,7 +71,7 @@ def installs(page: Path, lines: str, code: str, crate: Path) -> bool:
     (crate / "src/main.rs").write_text(code)
     if page.name == "own-io.md":
         shutil.copytree(OWN_IO, crate / "src", dirs_exist_ok=True)
-    if page.name == "shards.md":
+    if page.name == "groups.md":
         shutil.copytree(SHARDS, crate / "src", dirs_exist_ok=True)
     typed = subprocess.run(
         ["sh", "-ec", f"{lines}\ncargo check --all-targets"],
