@@ -1,4 +1,4 @@
-//! Known mistakes of Raft implementations that no other module tests. `raft/tests/README.md` lists all of them.
+//! Known mistakes of Raft implementations that no other module tests.
 
 use synod_core::replicated_log::MemoryLog;
 use synod_core::{Change, Machine, ReplicatedLog, Role};

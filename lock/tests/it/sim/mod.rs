@@ -1,4 +1,36 @@
-//! The real client and the real lock table in the simulator of `synod-sim`. `tests/README.md` describes the model.
+//! The real client and the real lock table in the simulator of `synod-sim`.
+//!
+//! There are two kinds of simulated server:
+//!
+//! - A *linearizable* server takes its tokens from a counter, and never loses data. In most runs,
+//!   it grants a released lock directly to the next waiter.
+//! - A *best-effort* server uses its counter or its clock as the next token, whichever is greater.
+//!   Each release carries the holder's token, and the server raises its counter to at least that
+//!   value. After losing its data, the server stays silent until the longest time-to-live has
+//!   passed, so that the leases it has forgotten expire.
+//!
+//! The checker works out which leases each server has promised from its requests and responses. It
+//! looks inside a `LockTable` only to check that waiters are woken and that the servers end up
+//! empty. Each planted bug alters the inputs or outputs of the real code. Its assigned invariant
+//! must detect it within 1,000 seeds, without help from other invariants.
+//!
+//! Some invariants depend on the holders' own clocks, such as "no holders conflict by their own
+//! clocks". They are checked only in runs where clock rates differ by at most 1 % and no server's
+//! clock jumps. They do not apply to a lease that the operator has broken. A lock's minimum hold
+//! time (`hold_at_least`) is measured by the client's clock too, and is therefore not checked in
+//! runs where client clocks jump.
+//!
+//! The simulated resource checks fences, and must refuse every stale write and accept every other
+//! write. Which writes are stale depends on the run:
+//!
+//! - With a linearizable server, the actual order of the grants decides, under all faults.
+//! - With best-effort servers, the order of the grants decides only if no operator breaks a lease,
+//!   no server's clock jumps, and the clocks differ by less than half a time-to-live.
+//! - In all other runs, the order of the tokens decides.
+//!
+//! With several servers, the simulated waiters poll instead of queueing, and get no wake-ups,
+//! because a `LockTable` wakes only queued waiters. On Redis, a waiter does expect a wake-up, and
+//! therefore polls less often. `majority.rs` tests those longer polling intervals.
 
 mod claims;
 mod ledger;
