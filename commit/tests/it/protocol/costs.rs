@@ -1,10 +1,10 @@
-//! The table of costs in `bench/results/commit.md`.
+//! The table of costs in `bench/results/crates.md`.
 
 use super::cases::cases;
 
 #[test]
 fn the_table_has_the_counted_costs() {
-    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../bench/results/commit.md");
+    let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../bench/results/crates.md");
     let page = std::fs::read_to_string(page).unwrap();
     let rows = cases().map(|case| {
         let cost = case.transactions()();
