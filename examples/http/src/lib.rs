@@ -1,4 +1,4 @@
-#![doc = include_str!("../README.md")]
+//! A web service on synod and axum. `examples/README.md` says how to run it.
 
 mod api;
 mod demo;
