@@ -25,20 +25,20 @@ SEARCHES = {
     "fencing token": "glossary.html#fencing-token",
     "restoring a backup": "operating/backup.html",
     "replacing zookeeper": "repository/servers/keeper/docs/zookeeper.html",
-    "backup_into": "reference/restore-cases.html",
+    "backup_into": "operating/backup.html",
     "redlock quarantine": "repository/adapters/redis/index.html",
 }
 FIRST_RESULTS = 5
 # Here the page must be the first result, because the steps for another crate would mislead an operator.
 URGENT_SEARCHES = {
-    "lost disk": "operating/replacing.html",
-    "leader keeps changing": "operating/monitoring.html#changing-the-election-time-out",
-    "leader flapping": "operating/monitoring.html#changing-the-election-time-out",
+    "lost disk": "operating/recovery.html",
+    "leader keeps changing": "operating/deployment.html#changing-the-election-time-out",
+    "leader flapping": "operating/deployment.html#changing-the-election-time-out",
     "downgrade": "releases.html#upgrading-a-cluster",
     "rollback": "releases.html#upgrading-a-cluster",
     "corrupt": "operating/disk.html#damaged-files",
     "rotate certificate": "operating/tls.html#rotating-a-certificate",
-    "rolling upgrade": "operating/restarting.html#rolling-restart-or-rolling-upgrade",
+    "rolling upgrade": "operating/starting.html#rolling-restart-or-rolling-upgrade",
 }
 
 # In seconds. The stage runs at the lowest priority, beside the tests.

@@ -11,7 +11,7 @@ const WEIGHTS = [
 // What an operator types in an emergency, and the section that must come first. The index prefers
 // headings, and ours use other words. The section must still contain a word of the search.
 const FIRST = [
-  [/leader (keeps chang|flap)|flapping/i, "operating/monitoring.html#changing-the-election-time-out"],
+  [/leader (keeps chang|flap)|flapping/i, "operating/deployment.html#changing-the-election-time-out"],
   [/downgrad|^roll ?back$/i, "releases.html#upgrading-a-cluster"],
   [/corrupt/i, "operating/disk.html#damaged-files"],
 ];

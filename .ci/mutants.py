@@ -11,7 +11,7 @@ take less than a second. This takes its list, and writes every function that has
 in a copy of the tree, so that one build holds all of them and MUTANT=17 picks one. What does not
 compile is left out and counted as unviable. Mutants outside of functions, and in functions that
 return `impl Trait` (whose copies would have different types), are named at the end: they are left to
-`cargo mutants` itself. bench/results/mutants.md has the limits.
+`cargo mutants` itself. bench/results/correctness.md has the limits.
 """
 import argparse
 import concurrent.futures

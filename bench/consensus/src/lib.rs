@@ -1,4 +1,4 @@
-//! The logs of synod beside other consensus crates. `bench/results/consensus.md` has the method.
+//! The logs of synod beside other consensus crates. `bench/README.md` has the method.
 
 pub mod driver;
 pub mod run;

@@ -1,4 +1,4 @@
-//! Counts the costs of a write and of a read. README.md has the method.
+//! Counts the costs of a write and of a read. bench/README.md has the method.
 
 mod build;
 mod processes;

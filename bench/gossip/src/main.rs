@@ -1,5 +1,5 @@
 //! Runs one script over simulated clusters of `synod-gossip` and of `foca`, and prints their
-//! behaviour and the cost of their steps. `bench/results/gossip.md` has the method.
+//! behaviour and the cost of their steps. `bench/README.md` has the method.
 
 mod cluster;
 mod node;

@@ -1,4 +1,4 @@
-//! The clusters and the load of the parts that start real servers. README.md has the method.
+//! The clusters and the load of the parts that start real servers. bench/README.md has the method.
 
 mod cluster;
 pub mod delay;

@@ -1,4 +1,4 @@
-//! Two-phase commit and Paxos Commit. `bench/results/commit.md` has the figures of longer runs.
+//! Two-phase commit and Paxos Commit. `bench/results/correctness.md` has the longer runs.
 
 #[path = "../it/protocol/application.rs"]
 mod application;

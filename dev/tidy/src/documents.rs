@@ -194,7 +194,7 @@ pub(crate) fn quotations(tree: &Tree) -> Vec<String> {
             "servers/synod/examples/guide.rs",
         ),
         (
-            "docs/reference/recovery-cases.md",
+            "docs/operating/recovery.md",
             "servers/synod/examples/guide.rs",
         ),
         ("docs/operating/tls.md", "servers/synod/examples/guide.rs"),
@@ -233,7 +233,7 @@ pub(crate) fn quotations(tree: &Tree) -> Vec<String> {
         ("docs/using/durable.md", "examples/sqlite/src/lib.rs"),
         ("docs/using/tables.md", "servers/synod/examples/tables.rs"),
         (
-            "docs/using/registry.md",
+            "docs/using/testing.md#Testing without waiting",
             "servers/synod/examples/registry.rs",
         ),
         (

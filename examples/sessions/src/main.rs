@@ -1,4 +1,4 @@
-//! Web sessions that survive the loss of a node. See the README.
+//! Web sessions that survive the loss of a node. See `examples/README.md`.
 #![allow(clippy::print_stdout, reason = "a program")]
 
 mod cluster;

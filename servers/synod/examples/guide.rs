@@ -1,5 +1,5 @@
 //! The code of `docs/using/guide.md` and `docs/operating/backup.md`, with all nodes in one process.
-//! It ends with that of `docs/reference/recovery-cases.md`. `tidy` checks that these pages quote
+//! It ends with that of `docs/operating/recovery.md`. `tidy` checks that these pages quote
 //! this file.
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "an application")]
 

@@ -1,4 +1,4 @@
-//! The registry of services of `docs/using/registry.md`.
+//! A registry of services, with the tests that `docs/using/testing.md` quotes.
 #![allow(clippy::print_stdout, reason = "a program")]
 
 use std::collections::{BTreeMap, BTreeSet};

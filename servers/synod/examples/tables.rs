@@ -1,4 +1,4 @@
-//! The code of `docs/using/tables.md`: a shop and a queue of jobs in tables, each on one node.
+//! The shop of `docs/using/tables.md`, and a queue of jobs in tables, each on one node.
 //! `tidy` checks that the page quotes this file.
 #![allow(clippy::print_stdout, reason = "an application")]
 

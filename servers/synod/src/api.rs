@@ -137,8 +137,8 @@ impl<S: Api> Context<S> {
     /// Returns the time of the cluster, in whole milliseconds. It follows the clocks of the servers, and never goes back.
     ///
     /// A single server with a wrong clock cannot make this time advance faster than real time. The
-    /// time jumps ahead only if the clocks of a majority confirm the jump. The exception is the
-    /// first command of a cluster, whose time is not checked.
+    /// time jumps ahead only if the clocks of a majority confirm the jump. The first command of a
+    /// cluster waits up to 500 ms for those clocks, and otherwise has the time of its own server.
     ///
     /// If the time of the cluster is ahead of all clocks, it stands still until the clocks catch
     /// up. Timers wait meanwhile.

@@ -50,16 +50,15 @@ pub mod using {
     page! { guide, "docs/using/guide.md" }
     page! { locks, "lock/docs/locks.md" }
     page! { memcached, "hashring/docs/memcached.md" }
+    page! { openraft, "docs/using/openraft.md" }
     page! { outbox, "commit/docs/outbox.md" }
     page! { multiplex, "base/node/docs/multiplex.md" }
     page! { own_io, "base/node/docs/own-io.md" }
     page! { own_loop, "raft/docs/own-loop.md" }
     page! { registers, "leaderless/replicate/docs/registers.md" }
-    page! { registry, "docs/using/registry.md" }
     page! { replication, "leaderless/replicate/docs/replication.md" }
     page! { sagas, "commit/docs/sagas.md" }
     page! { services, "docs/using/services.md" }
-    page! { shards, "servers/synod/examples/shards.md" }
     page! { tables, "docs/using/tables.md" }
     page! { testing, "docs/using/testing.md" }
     page! { transport, "docs/using/transport.md" }
@@ -71,33 +70,19 @@ pub mod operating {
     //! Running a cluster.
     page! { backup, "docs/operating/backup.md" }
     page! { comparing_replicas, "docs/operating/comparing-replicas.md" }
-    page! { copies, "docs/operating/copies.md" }
     page! { deployment, "docs/operating/deployment.md" }
     page! { disk, "docs/operating/disk.md" }
     page! { keeper_monitoring, "servers/keeper/docs/keeper-monitoring.md" }
     page! { keeper_security, "servers/keeper/docs/keeper-security.md" }
     page! { keeper, "servers/keeper/docs/keeper.md" }
     page! { members, "docs/operating/members.md" }
-    page! { memory, "docs/operating/memory.md" }
     page! { messages, "docs/reference/messages.md" }
     page! { monitoring, "docs/operating/monitoring.md" }
-    page! { operations, "docs/operating/operations.md" }
     page! { recovery, "docs/operating/recovery.md" }
-    page! { replacing, "docs/operating/replacing.md" }
-    page! { restarting, "docs/operating/restarting.md" }
     page! { sites, "docs/operating/sites.md" }
     page! { starting, "docs/operating/starting.md" }
-    page! { systems, "docs/operating/systems.md" }
     page! { tls, "docs/operating/tls.md" }
-    page! { witness, "docs/operating/witness.md" }
     page! { zookeeper, "servers/keeper/docs/zookeeper.md" }
-}
-
-pub mod reference {
-    //! The exceptions to the procedures.
-    page! { member_cases, "docs/reference/member-cases.md" }
-    page! { recovery_cases, "docs/reference/recovery-cases.md" }
-    page! { restore_cases, "docs/reference/restore-cases.md" }
 }
 
 pub mod algorithms {
@@ -120,7 +105,6 @@ pub mod internals {
     page! { cap, "examples/cap/docs/cap.md" }
     page! { conventions, "dev/docs/conventions.md" }
     page! { datagrams, "dev/docs/datagrams.md" }
-    page! { identity, "dev/docs/identity.md" }
     page! { key_value_format, "dev/docs/key-value-format.md" }
     page! { membership, "dev/docs/membership.md" }
     page! { releasing, "dev/docs/releasing.md" }
@@ -132,24 +116,9 @@ pub mod internals {
 pub mod results {
     #![doc = text!("bench/results/README.md")]
     page! { build, "bench/results/build.md" }
-    page! { commit, "bench/results/commit.md" }
     page! { consensus, "bench/results/consensus.md" }
+    page! { correctness, "bench/results/correctness.md" }
+    page! { crates, "bench/results/crates.md" }
     page! { embedded, "bench/results/embedded.md" }
-    page! { exploration, "bench/results/exploration.md" }
-    page! { gossip, "bench/results/gossip.md" }
-    page! { keeper, "bench/results/keeper.md" }
-    page! { large, "bench/results/large.md" }
-    page! { locks, "bench/results/locks.md" }
-    page! { mutants, "bench/results/mutants.md" }
-    page! { node, "bench/results/node.md" }
-    page! { outbox, "bench/results/outbox.md" }
-    page! { processes, "bench/results/processes.md" }
-    page! { replicate, "bench/results/replicate.md" }
-    page! { sagas, "bench/results/sagas.md" }
     page! { service, "bench/results/service.md" }
-    page! { services, "bench/results/services.md" }
-    page! { shards, "bench/results/shards.md" }
-    page! { simulation, "bench/results/simulation.md" }
-    page! { soak, "bench/results/soak.md" }
-    page! { znodes, "bench/results/znodes.md" }
 }

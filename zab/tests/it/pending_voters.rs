@@ -281,7 +281,7 @@ fn a_later_voter_draws_no_second_cluster_key() {
 }
 
 /// A snapshot does not say whether a member was removed and added again, or has lost its disk. So
-/// a node with a new disk needs a new id (`dev/docs/identity.md`).
+/// a node with a new disk needs a new id (`dev/docs/membership.md`).
 #[test]
 fn a_snapshot_does_not_excuse_another_storage() {
     let mut cluster = observed(3, 1, with_limits!(retained_entries: 0));

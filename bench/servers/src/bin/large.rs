@@ -1,4 +1,4 @@
-//! Counts the bytes that a large state costs. bench/results/large.md has the method and the figures.
+//! Counts the bytes that a large state costs. bench/results/service.md has the figures.
 
 use std::collections::BTreeMap;
 use std::io::Read;

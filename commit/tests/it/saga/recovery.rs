@@ -179,7 +179,7 @@ async fn the_concurrency_is_a_limit_and_a_backlog_waits_for_no_poll() {
     }
 }
 
-/// The table in `bench/results/sagas.md`. An insertion and an update are forced writes.
+/// The table in `bench/results/crates.md`. An insertion and an update are forced writes.
 #[tokio::test(start_paused = true)]
 async fn forced_writes_and_calls_for_each_saga() {
     for n in [2, 5, 20] {

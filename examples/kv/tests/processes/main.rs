@@ -1,7 +1,7 @@
 //! Tests of the service with real processes and real faults: kills, pauses, bad networks and bad
 //! disks. Clients record all operations, and the checker of `synod-sim` verifies the history.
 //!
-//! `cargo test -p synod-kv --test processes -- --include-ignored`; README.md has the requirements.
+//! `cargo test -p synod-kv --test processes -- --include-ignored`; see `examples/README.md`.
 //! `SYNOD_SEED` repeats a schedule, `SYNOD_SECONDS` makes the load of each trial longer,
 //! `SYNOD_PROTOCOL` chooses what the nodes run.
 //!

@@ -1,5 +1,5 @@
-//! The example as real processes, which are killed. The README has the commands for the full size
-//! and for the measurement.
+//! The example as real processes, which are killed. `examples/README.md` has the commands for the
+//! full size and for the measurement.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a program")]
 

@@ -1,5 +1,5 @@
 //! A sharded key-value service, in which each shard is a group of three servers.
-//! `servers/synod/examples/shards.md` explains it, and `cargo run -p synod --example shards` runs
+//! `docs/using/groups.md` explains it, and `cargo run -p synod --example shards` runs
 //! its demonstration.
 //!
 //! | file | has |

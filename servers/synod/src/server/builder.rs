@@ -99,7 +99,7 @@ impl ServerBuilder {
         self
     }
 
-    /// Sets whether this node is a [witness](crate::manual::operating::witness): it votes and stores
+    /// Sets whether this node is a [witness](crate::manual::operating::sites#two-replicas-and-a-witness): it votes and stores
     /// the log and the snapshot, but applies no command. This needs Raft. Default: `false`.
     pub fn witness(mut self, is_witness: bool) -> Self {
         self.settings.is_witness = is_witness;
@@ -299,7 +299,7 @@ impl ServerBuilder {
     }
 
     /// Leaves out the command or the upgrade of this entry, which has stopped the nodes. Set it on all nodes, or their
-    /// states differ. Each node then takes a snapshot, and no longer needs the setting.
+    /// states differ. Keep it until `synod-ctl status --check` no longer asks for it.
     ///
     /// If a node has stopped because its replay contradicts this entry, it accepts the new state.
     pub fn skip_entry(mut self, index: u64) -> Self {

@@ -1,4 +1,4 @@
-//! Measures `synod-hashring` beside other crates. README.md has the method.
+//! Measures `synod-hashring` beside other crates. bench/README.md has the method.
 
 mod cases;
 mod instructions;

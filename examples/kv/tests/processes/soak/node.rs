@@ -44,7 +44,7 @@ pub(super) fn environment(run: &Run) -> Vec<(String, String)> {
     };
     vec![
         (VARIABLE.into(), serde_json::to_string(&setup).unwrap()),
-        // As docs/operating/memory.md advises. Otherwise each thread keeps what it has freed.
+        // As docs/operating/deployment.md advises. Otherwise each thread keeps what it has freed.
         ("MALLOC_ARENA_MAX".into(), "1".into()),
     ]
 }

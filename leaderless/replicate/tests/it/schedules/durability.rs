@@ -1,4 +1,4 @@
-//! Asynchronous, semi-synchronous and synchronous replication, as in `docs/guarantees.md`.
+//! Asynchronous, semi-synchronous and synchronous replication, as in `docs/using/choosing.md`.
 
 use synod_replicate::Copies;
 use synod_sim::Journal;

@@ -52,7 +52,7 @@ impl ServerBuilder {
     /// count as expired.
     ///
     /// The id of a session is a log index, and must never be issued twice. The new log therefore
-    /// begins [far beyond the old one](crate::manual::reference::restore_cases#indexes-and-fencing-tokens-after-a-restore).
+    /// begins [far beyond the old one](crate::manual::operating::backup#indexes-and-fencing-tokens-after-a-restore).
     ///
     /// # Errors
     ///
@@ -92,7 +92,7 @@ impl ServerBuilder {
     }
 
     /// Returns the same for [`start_durable`](Self::start_durable). A recovery needs an empty database, or
-    /// [a copy of the survivor's](crate::manual::reference::recovery_cases#without-a-running-node).
+    /// [a copy of the survivor's](crate::manual::operating::recovery#without-a-running-node).
     /// This blocks.
     ///
     /// # Errors
