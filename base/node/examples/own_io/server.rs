@@ -1,5 +1,5 @@
 //! A server on UDP and SQLite. It adds each number of its standard input to a replicated sum.
-#![allow(clippy::print_stdout, reason = "a program")]
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "a program")]
 
 mod sqlite;
 mod udp;
@@ -43,9 +43,11 @@ async fn main() -> Result {
 
     let client = server.client().with_timeout(Duration::from_secs(60));
     for line in io::stdin().lines() {
-        match line?.parse::<u64>() {
+        let line = line?;
+        match line.trim().parse::<u64>() {
             Ok(number) => println!("{}", client.submit(number).await?),
-            Err(_) => println!("{}", client.query(&()).await?),
+            Err(_) if line.trim().is_empty() => println!("{}", client.query(&()).await?),
+            Err(why) => eprintln!("{line:?} is not a number to add: {why}"),
         }
     }
     Ok(server.shutdown().await?)
