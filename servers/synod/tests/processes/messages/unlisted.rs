@@ -39,7 +39,6 @@ pub(super) const MESSAGES: &[&str] = &[
     "event: …… has lost its volume and is a learner: it replaces node … at …",
     "event: …… runs on a volume that was replaced",
     "event: …ignores the setting …",
-    "event: …has stopped, but a command, a query or an export still runs …",
     "event: …has stopped for a recovery, which begins at its next start",
     "event: …recovers the cluster from its own log: …",
     "event: …has recovered the cluster, and is its only voter until these nodes have caught up: …",
