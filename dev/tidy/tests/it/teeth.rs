@@ -78,7 +78,7 @@ const CASES: &[Case] = &[
             let test_module = "#[cfg(test)]\nmod checks;\n";
             tree.put(
                 "raft/src/one.rs",
-                &format!("{test_module}use crate::two::Two;\n"),
+                format!("{test_module}use crate::two::Two;\n"),
             );
             tree.put("raft/src/two.rs", "struct Two(super::one::One);\n");
         },
