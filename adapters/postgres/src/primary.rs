@@ -115,7 +115,7 @@ impl<T> Primary<T> {
 
     fn splits_password(&self) -> Option<bool> {
         let names = self.config.get_hosts().iter().map(|host| match host {
-            Host::Tcp(name) => name,
+            Host::Tcp(name) => name.as_str(),
             #[cfg(unix)]
             Host::Unix(_) => "",
         });
