@@ -145,13 +145,15 @@ stage_scripts() {
 }
 
 stage_clippy() {
-    clippy_all
+    clippy_all cargo
 }
 
+# clippy_all CARGO...
 clippy_all() {
-    cargo clippy "$@" --workspace --all-targets --all-features -- -D warnings
+    local -x CARGO_BUILD_WARNINGS=deny
+    "$@" clippy --workspace --all-targets --all-features
     # These have `test = false`, so Cargo leaves them out beside `--all-targets` or `--tests`.
-    cargo clippy "$@" --workspace --test long --all-features -- -D warnings
+    "$@" clippy --workspace --test long --all-features
 }
 
 # As docs.rs builds it. The marks of features are unstable, so rustdoc alone is allowed to use them.
@@ -329,36 +331,24 @@ stage_features() {
     done
 }
 
-# Builds the crates without the standard library for WebAssembly. If this toolchain lacks the target, conda-forge has an older
-# one with it.
+# Builds the crates without the standard library for WebAssembly.
 stage_wasm() {
-    local target=wasm32-unknown-unknown rustc=rustc version=1.96.0
-    if [ ! -d "$(rustc --print target-libdir --target "$target")" ]; then
-        if ! command -v micromamba >/dev/null; then
-            say "cannot build for $target: run 'rustup target add $target', or install micromamba"
-            return 1
-        fi
-        micromamba create -qy -p "$work/wasm" -c conda-forge "rust=$version" "rust-std-$target=$version"
-        rustc=$work/wasm/bin/rustc
-    fi
-    RUSTC=$rustc cargo build --manifest-path dev/probe/Cargo.toml --target "$target" --ignore-rust-version
+    cargo_for wasm32-unknown-unknown build --manifest-path dev/probe/Cargo.toml
 }
 
 # All Rust code compiles for other systems, tests included. The C code of ring and SQLite does not, and nothing is linked.
 stage_targets() {
     local target names
     for target in x86_64-pc-windows-msvc aarch64-apple-darwin aarch64-unknown-linux-gnu; do
-        add_target "$target" check
         without_c "$target"
-        clippy_all --target "$target"
+        clippy_all cargo_for "$target"
     done
 
     # The libraries with 32 bits. Only a build finds a constant expression that overflows `usize`.
     target=i686-unknown-linux-gnu
     mapfile -t names < <(packages published)
-    add_target "$target" build
     without_c "$target"
-    cargo build --target "$target" "${names[@]/#/--package=}" --lib
+    cargo_for "$target" build "${names[@]/#/--package=}" --lib
 }
 
 # Programs for Windows under Wine: the tests of files, the log, the transport and the servers, and the demonstration.
@@ -367,7 +357,7 @@ stage_wine() {
     trap stop_wine EXIT
     start_wine
     # Not the programs `processes`: Wine passes each operation of a socket through one server, which their clusters overload.
-    impossible=impossible_under_wine checked cargo test --target "$target" --package=synod{,-keeper,-kv,-node,-store} --no-fail-fast \
+    impossible=impossible_under_wine checked cargo_for "$target" test --package=synod{,-keeper,-kv,-node,-store} --no-fail-fast \
         --lib --test it --test wal_process
 
     local windows=(wine "$CARGO_TARGET_DIR/$target/debug/synod-kv.exe") linux=$CARGO_TARGET_DIR/debug/synod-kv

@@ -3,8 +3,9 @@
 
 work=${work:?is the temporary directory of .ci/run}
 
-# The standard libraries that the toolchain lacks.
-sysroot=$CARGO_TARGET_DIR/sysroot-$(rustc --version | cut -d' ' -f2)
+# Stands in if the toolchain lacks a target. It is the newest one of conda-forge, which has no library for ours.
+older_version=1.96.0
+older=$CARGO_TARGET_DIR/rust-$older_version
 
 # set_for TARGET SETTING VALUE: sets a value of the table `target.TARGET` in cargo's configuration.
 set_for() {
@@ -12,43 +13,43 @@ set_for() {
     export "CARGO_TARGET_${target^^}_$2=$3"
 }
 
-# add_target TARGET VERB: provides the standard library of a target, as `rustup target add` would. With the verb `check` it
-# serves only `cargo check`, and with `build` also programs.
-add_target() {
-    local target=$1 verb=$2
-    [ ! -d "$(rustc --print target-libdir --target "$target")" ] || return 0
-    [ -e "$sysroot/$target.$verb" ] || build_standard_library "$target" "$verb"
-    set_for "$target" RUSTFLAGS "--sysroot=$sysroot"
+# has_target RUSTC TARGET
+has_target() { compgen -G "$("$1" --print target-libdir --target "$2")/libcore-*" >/dev/null; }
+
+# cargo_for TARGET COMMAND ARGUMENT...: runs a command of cargo for another system.
+cargo_for() {
+    local target=$1 command=$2
+    shift 2
+    if has_target rustc "$target"; then
+        cargo "$command" --target "$target" "$@"
+        return
+    fi
+    say "with Rust $older_version and without clippy, because 'rustup target add $target' has not been run"
+    [ -d "$older" ] || micromamba create -qy -p "$older" -c conda-forge \
+        {rust,rust-src,rust-std-{wasm32-unknown-unknown,x86_64-pc-windows-msvc,aarch64-apple-darwin}}="$older_version"
+    has_target "$older/bin/rustc" "$target" || build_standard_library "$target"
+    RUSTC=$older/bin/rustc RUSTC_WRAPPER=$PWD/.ci/older-rustc.sh \
+        cargo "${command/clippy/check}" --target "$target" --ignore-rust-version "$@"
 }
 
 # conda-forge has the libraries of few targets, but it has their source.
 build_standard_library() {
-    local target=$1 verb=$2 crate=$work/std host file
-    local libraries=$sysroot/lib/rustlib/$target/lib
-    host=$(rustc --print host-tuple)
-    if [ ! -d "$sysroot" ]; then
-        micromamba create -qy -p "$sysroot" -c conda-forge --no-deps "rust-src=${sysroot##*-}"
-        ln -s "$(rustc --print sysroot)/lib/rustlib/$host" "$sysroot/lib/rustlib"
-    fi
-
-    # Cargo looks for the source in the sysroot of the compiler.
+    local target=$1 crate=$work/std file
+    local libraries=$older/lib/rustlib/$target/lib
+    local -x RUSTC=$older/bin/rustc RUSTC_BOOTSTRAP=1
     mkdir -p "$crate/src" "$libraries"
-    printf '#!/bin/sh\nexec rustc --sysroot="%s" "$@"\n' "$sysroot" >"$crate/rustc"
-    chmod +x "$crate/rustc"
     printf '[package]\nname = "empty"\nedition = "2024"\n' >"$crate/Cargo.toml"
     : >"$crate/src/lib.rs"
-    (cd "$crate" && RUSTC=$crate/rustc RUSTC_BOOTSTRAP=1 CARGO_PROFILE_RELEASE_OPT_LEVEL=1 \
-        cargo "$verb" --quiet --release --target-dir target --target "$target" -Zbuild-std=std,test)
-    cp "$crate/target/$target/release/build"/*/*/out/lib*.r* "$libraries"
+    (cd "$crate" && CARGO_PROFILE_RELEASE_OPT_LEVEL=1 \
+        "$older/bin/cargo" build --quiet --release --target-dir target --target "$target" -Zbuild-std=std,test)
 
     if [ "$target" = x86_64-pc-windows-gnu ]; then
         # Each program of this target is linked with these objects.
         for file in rsbegin rsend; do
-            RUSTC_BOOTSTRAP=1 "$crate/rustc" --target "$target" --emit=obj -o "$libraries/$file.o" \
-                "$sysroot/lib/rustlib/src/rust/library/rtstartup/$file.rs"
+            "$RUSTC" --target "$target" --emit=obj -o "$libraries/$file.o" "$older/lib/rustlib/src/rust/library/rtstartup/$file.rs"
         done
     fi
-    touch "$sysroot/$target.$verb"
+    cp "$crate/target/$target/release/deps"/lib*.r* "$libraries"
 }
 
 # without_c TARGET: lets the build scripts of ring and SQLite succeed without a C compiler for that target. Nothing can be
@@ -61,10 +62,9 @@ without_c() {
 start_wine() {
     command -v wine >/dev/null || apt_install wine wine64
     apt gcc-mingw-w64-x86-64-win32 x86_64-w64-mingw32-gcc
-    add_target x86_64-pc-windows-gnu build
     set_for x86_64-pc-windows-gnu RUNNER wine
     # Microsoft's linker gives the main thread 1 MiB of stack, and that of MinGW twice as much.
-    set_for x86_64-pc-windows-gnu RUSTFLAGS "${CARGO_TARGET_X86_64_PC_WINDOWS_GNU_RUSTFLAGS:-} -Clink-arg=-Wl,--stack,1048576"
+    set_for x86_64-pc-windows-gnu RUSTFLAGS -Clink-arg=-Wl,--stack,1048576
 
     # Without these overrides, Wine would offer to download Mono and Gecko.
     export WINEPREFIX=$work/wine WINEDEBUG=-all WINEDLLOVERRIDES='mscoree=;mshtml='
