@@ -37,8 +37,7 @@
 //!   blocks the other relays of the topic for 10 s. If it pauses while it receives a long answer
 //!   about dead letters, it can block them until `net_write_timeout` expires.
 //! - **Failover.** After any failed request, a relay reconnects by host name, and so finds the new
-//!   primary. Do not give its database user the right to write on a `read_only` server, or the
-//!   relay would keep writing to the former primary.
+//!   primary. Each request fails on a `read_only` server, whatever rights the user has.
 //! - **A long snapshot**, such as that of `mysqldump --single-transaction`, slows the relays down.
 //!   They must scan past the rows of sent messages until the snapshot ends.
 

@@ -4,5 +4,5 @@ SELECT 1 FROM DUAL WHERE EXISTS (SELECT 1 FROM `{table}` WHERE topic = @_topic)
     OR NOT EXISTS (SELECT 1 FROM `{table}_subscriptions` WHERE {own})
     OR EXISTS (SELECT 1 FROM `{table}_topics` WHERE topic = @_topic AND changed_at > utc_timestamp(6))
     OR {not_durable} IS NOT NULL
-    -- A former primary looks idle. It refuses the write, which closes the connection.
+    -- A former primary looks idle. The write fails there, which closes the connection.
     OR concat(@@read_only) NOT IN ('0', 'OFF') OR @@innodb_read_only;

@@ -59,6 +59,11 @@ impl MySqlOutbox {
         loop {
             match self.table.run(&self.pool, &script).await {
                 Err(TableError::Sql(Some(1213), _)) if retries.next().is_some() => {}
+                // The check in `lock.sql`. Like any failure, it has closed the connection.
+                Err(TableError::Sql(Some(1231), text)) if text.contains("read_only") => {
+                    let why = "read_only is on: connect to the primary";
+                    return Err(StoreError::Unknown(why.into()));
+                }
                 rows => return rows.map_err(TableError::of_store),
             }
         }

@@ -98,6 +98,7 @@ fn both(servers: &Arc<Servers>) -> Vec<Trial> {
         tables::records::a_barrier_sees_calls_after_its_snapshot,
         tables::setups::unusual_settings_change_nothing,
         tables::setups::a_relay_needs_few_rights_and_outlasts_a_read_only_server,
+        tables::setups::the_right_to_ignore_read_only_keeps_no_relay_on_a_former_primary,
         tables::setups::mistakes_name_their_remedy,
         tables::setups::tables_can_be_created_again_and_restored,
     ]

@@ -98,6 +98,36 @@ pub(crate) async fn a_relay_needs_few_rights_and_outlasts_a_read_only_server(sto
     stock.run(cleanup).await;
 }
 
+/// The user `root` may write on a `read_only` server.
+pub(crate) async fn the_right_to_ignore_read_only_keeps_no_relay_on_a_former_primary(
+    stock: &mut Stock,
+) {
+    let tables = Tables::create(stock, DEFAULTS).await;
+    let store = &tables.store;
+    tables.add("a", "claimed").await;
+    let (claims, token) = tables.claim(Vec::new()).await;
+
+    stock.run("SET GLOBAL read_only = 1").await;
+    let idle = store.exchange(&request(Vec::new())).await;
+    // The application's own transactions may use the right, as in a maintenance.
+    tables.add("b", "waiting").await;
+    let settlement = sent(&claims[0], token);
+    let busy = store.exchange(&request(vec![settlement.clone()])).await;
+    let fresh = Tables::open(&stock.server.url(), DEFAULTS);
+    let operator = fresh.store.subscribe("audit").await;
+    let status = store.status().await;
+    stock.run("SET GLOBAL read_only = 0").await;
+
+    assert_debug(idle, "Err(Unknown", "read_only is on");
+    assert_debug(busy, "Err(Unknown", "read_only is on");
+    assert_debug(operator, "Err(Unknown", "read_only is on");
+    assert_eq!(status.unwrap()[0].backlog, 2);
+    let (claims, _) = tables.claim(vec![settlement]).await;
+    assert_eq!(Vec::from_iter(claims.iter().map(|it| &it.key)), ["b"]);
+    // Only a new connection can find the new primary.
+    until(async || fresh.pool.size() == 0).await;
+}
+
 pub(crate) async fn a_server_that_can_lose_commits_is_refused(stock: &mut Stock) {
     refuse_until_durable(stock, "innodb_flush_log_at_trx_commit").await;
 }
