@@ -11,16 +11,20 @@ use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 use sqlx::ConnectOptions as _;
 use sqlx::mysql::{MySqlConnectOptions, MySqlPool, MySqlSslMode};
+use synod::node::stream::is_loopback;
 use synod_postgres::Connector;
 use synod_time::connection::SPLIT_PASSWORD;
 use synod_time::{TokioClock, timeout};
-use tokio_postgres::config::SslMode;
+use tokio_postgres::config::{Host, SslMode};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
 use crate::connection::{from_environment, variable};
 use crate::errors::Failure;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The parameter with which a URL for `mysql_async` declines TLS.
+const NO_TLS_FOR_XA: &str = "require_ssl=false";
 
 #[derive(Args, Debug)]
 #[command(next_help_heading = "Database")]
@@ -114,6 +118,9 @@ impl Server {
             None if config.get_ssl_mode() == SslMode::Require => {
                 return Err(self.invalid("TLS needs --database-authorities"));
             }
+            None if config.get_ssl_mode() != SslMode::Disable && has_remote_host(&config) => {
+                return Err(self.unencrypted("sslmode=disable"));
+            }
             None => (SslMode::Disable, RootCertStore::empty()),
         };
         config.ssl_mode(mode);
@@ -130,6 +137,13 @@ impl Server {
     pub(super) fn mysql(&self) -> Result<mysql_async::Opts, Failure> {
         let options = mysql_async::Opts::from_url(&self.url).map_err(|it| self.invalid(it))?;
         let Some((path, _)) = self.authorities.clone() else {
+            // The driver's settings do not tell this choice from its default.
+            let (_, query) = self.url.split_once('?').unwrap_or_default();
+            let declines_tls = query.split('&').any(|it| it == NO_TLS_FOR_XA);
+            let has_chosen = declines_tls || options.ssl_opts().is_some();
+            if !has_chosen && options.socket().is_none() && is_remote(options.ip_or_hostname()) {
+                return Err(self.unencrypted(NO_TLS_FOR_XA));
+            }
             return Ok(options);
         };
         let tls = mysql_async::SslOpts::default().with_root_certs(vec![path.into()]);
@@ -139,12 +153,23 @@ impl Server {
             .into())
     }
 
+    /// Returns the settings for an outbox.
+    fn mysql_outbox(&self) -> Result<MySqlConnectOptions, Failure> {
+        let options: MySqlConnectOptions = self.url.parse().map_err(|it| self.invalid(it))?;
+        if let Some((path, _)) = &self.authorities {
+            return Ok(options.ssl_mode(MySqlSslMode::VerifyIdentity).ssl_ca(path));
+        }
+        // The default mode accepts any certificate, and also a server without TLS.
+        let has_chosen = !matches!(options.get_ssl_mode(), MySqlSslMode::Preferred);
+        if !has_chosen && options.get_socket().is_none() && is_remote(options.get_host()) {
+            return Err(self.unencrypted("ssl-mode=disabled"));
+        }
+        Ok(options)
+    }
+
     /// Connects for an outbox.
     pub(super) async fn mysql_pool(&self) -> Result<MySqlPool, Failure> {
-        let mut options: MySqlConnectOptions = self.url.parse().map_err(|it| self.invalid(it))?;
-        if let Some((path, _)) = &self.authorities {
-            options = options.ssl_mode(MySqlSslMode::VerifyIdentity).ssl_ca(path);
-        }
+        let options = self.mysql_outbox()?;
         // A pool would repeat a refused connection, and then report only its time-out.
         let address = format!("{}:{}", options.get_host(), options.get_port());
         match timeout(&TokioClock::new(), CONNECT_TIMEOUT, options.connect()).await {
@@ -154,9 +179,31 @@ impl Server {
         }
     }
 
+    /// Returns the refusal of a URL that leaves TLS open. `choice` is its parameter for no TLS.
+    fn unencrypted(&self, choice: &str) -> Failure {
+        self.invalid(format_args!(
+            "its host is not a loopback address, so others could read the password and the data: \
+            give the CA certificates for TLS with --database-authorities, or add {choice} to the URL's parameters if you trust the network"
+        ))
+    }
+
     fn invalid(&self, why: impl std::fmt::Display) -> Failure {
         Failure::Usage(format!("the URL in {} is unusable: {why}", self.source))
     }
+}
+
+/// Returns whether a connection may leave this machine. The driver prefers `hostaddr` to `host`.
+fn has_remote_host(config: &tokio_postgres::Config) -> bool {
+    let is_remote_name = |host: &Host| matches!(host, Host::Tcp(name) if is_remote(name));
+    match config.get_hostaddrs() {
+        [] => config.get_hosts().iter().any(is_remote_name),
+        addresses => addresses.iter().any(|it| is_remote(&it.to_string())),
+    }
+}
+
+fn is_remote(host: &str) -> bool {
+    // Without a port, the end of an IPv6 address would count as one.
+    !is_loopback(&format!("{host}:0"))
 }
 
 fn read_authorities(path: PathBuf) -> Result<(PathBuf, RootCertStore), Failure> {
@@ -168,4 +215,81 @@ fn read_authorities(path: PathBuf) -> Result<(PathBuf, RootCertStore), Failure> 
         return Err(unusable("it must have a certificate in PEM".into()));
     }
     Ok((path, roots))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Failure, RootCertStore, Server};
+
+    /// Returns the refusals for a URL. It only builds settings, and opens no connection.
+    fn refusals(url: &str, has_authorities: bool) -> Vec<Option<String>> {
+        let server = Server {
+            source: "--database".into(),
+            url: url.into(),
+            authorities: has_authorities.then(|| ("ca.pem".into(), RootCertStore::empty())),
+        };
+        let failures = if server.is_mysql() {
+            vec![server.mysql_outbox().err(), server.mysql().err()]
+        } else {
+            vec![server.postgres().err()]
+        };
+        let text = |(Failure::Usage(text) | Failure::Failed(text))| text;
+        failures.into_iter().map(|it| it.map(text)).collect()
+    }
+
+    #[test]
+    fn a_database_on_another_machine_needs_tls_or_a_choice() {
+        for url in [
+            "postgres://app:secret@db.example/shop",
+            "postgres://app:secret@db.example/shop?sslmode=prefer",
+            "postgres://app:secret@localhost,db.example/shop",
+            "postgres://app:secret@localhost/shop?hostaddr=192.0.2.1",
+            "postgres://app:secret@[2001:db8::1]/shop",
+            "mysql://app:secret@db.example/shop",
+            "mysql://app:secret@[2001:db8::1]/shop",
+            "mysql://app:secret&require_ssl=false&@db.example/shop",
+        ] {
+            for refusal in refusals(url, false) {
+                let text = refusal.unwrap_or_else(|| panic!("{url} is accepted"));
+                assert!(text.contains("--database-authorities"), "{text}");
+                assert!(!text.contains("secret"), "{text}");
+            }
+            assert!(refusals(url, true).iter().all(Option::is_none), "{url}");
+        }
+    }
+
+    #[test]
+    fn the_setting_in_a_refusal_ends_it() {
+        let (postgres, mysql) = ("postgres://db.example/shop", "mysql://db.example/shop");
+        for (url, driver, setting) in [
+            (postgres, 0, "sslmode=disable"),
+            (mysql, 0, "ssl-mode=disabled"),
+            (mysql, 1, "require_ssl=false"),
+        ] {
+            let refusal = refusals(url, false).remove(driver);
+            assert!(refusal.is_some_and(|it| it.contains(setting)), "{setting}");
+            assert_eq!(refusals(&format!("{url}?{setting}"), false)[driver], None);
+        }
+        for (driver, tls) in [(0, "ssl-mode=verify_identity"), (1, "require_ssl=true")] {
+            assert_eq!(refusals(&format!("{mysql}?{tls}"), false)[driver], None);
+        }
+    }
+
+    #[test]
+    fn a_database_on_this_machine_needs_no_tls() {
+        for url in [
+            "postgres://localhost/shop",
+            "postgres://127.0.0.2:5433,[::1]/shop",
+            "postgres://db.example/shop?hostaddr=127.0.0.1",
+            #[cfg(unix)]
+            "postgres:///shop?host=/run/postgresql",
+            "mysql://localhost/shop",
+            "mysql://127.0.0.1:3307/shop",
+            "mysql://[::1]/shop",
+            "mysql://db.example/shop?socket=/run/mysqld/mysqld.sock",
+        ] {
+            let refusals = refusals(url, false);
+            assert!(refusals.iter().all(Option::is_none), "{url}: {refusals:?}");
+        }
+    }
 }
