@@ -93,6 +93,8 @@ pub struct Wording {
     /// The name of this node.
     pub(crate) name: Option<String>,
     pub(crate) advise: Option<Advise>,
+    /// Whether this node opens no TCP port for clients, so that `synod-ctl` cannot reach it.
+    pub(crate) lacks_port: bool,
     labels: Arc<Mutex<Labels>>,
 }
 
@@ -113,9 +115,26 @@ impl Wording {
     /// Returns the text of a cause, with its advice.
     pub(crate) fn text(&self, cause: &Cause) -> String {
         let (fact, gap, own) = self.parts(cause);
-        match self.advice(cause).unwrap_or(&own) {
+        let text = match self.advice(cause).unwrap_or(&own) {
             "" => fact,
             advice => format!("{fact}{gap}{advice}"),
+        };
+        match self.instead_of_ctl(&text) {
+            Some(way) => format!("{text}; synod-ctl cannot reach this node, so {way} instead"),
+            None => text,
+        }
+    }
+
+    /// Returns the substitute for a command in `text`, if this node has no port for the command.
+    /// A program with advice of its own is run by operators, who cannot call the library.
+    fn instead_of_ctl(&self, text: &str) -> Option<&'static str> {
+        if !self.lacks_port || self.advise.is_some() {
+            None
+        } else if text.contains("waits for `synod-ctl init`") {
+            Some("create the empty file `init` in its directory")
+        } else {
+            let way = "use `Server::admin` on a member (`add_named`, `remove_named`, `recover`)";
+            text.contains("`synod-ctl members").then_some(way)
         }
     }
 

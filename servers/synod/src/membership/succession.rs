@@ -290,7 +290,12 @@ pub(super) fn check_recovery(
         "start it with an empty directory, unless it has later data to recover from"
     };
     let rule = "a recovery needs all other voters to have returned empty under their names, and no other learner with data";
-    let why = format!("{rule}; {} is in the way: {advice}", contacts.label(node));
+    let fact = if has_returned(node) || contacts.is_running(node) {
+        "is in the way"
+    } else {
+        "does not answer"
+    };
+    let why = format!("{rule}; {} {fact}: {advice}", contacts.label(node));
     refuse(&why, has_returned(node) || !contacts.is_running(node))
 }
 

@@ -1,6 +1,7 @@
 //! `Server::admin`, on nodes that accept no clients.
 
 use std::io;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures::future::{join_all, ready};
@@ -10,6 +11,7 @@ use synod::bytes::Bytes;
 use synod::node::stream::{BoxStream, Incoming, Network, byte_stream};
 use synod::test::MemoryCluster;
 use synod::{FailureKind, NodeId, Protocol, ReadLevel, Role, Server, ServerBuilder};
+use synod_testkit::wait::eventually;
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep};
 
@@ -159,6 +161,74 @@ async fn a_backup_of_several_chunks_is_restored() {
         }
     })
     .await;
+}
+
+/// The events of some nodes.
+#[derive(Clone, Default)]
+struct Events(Arc<Mutex<Vec<String>>>);
+
+impl Events {
+    fn of(&self, node: ServerBuilder) -> ServerBuilder {
+        let events = self.clone();
+        node.on_event(move |event| events.0.lock().unwrap().push(event.to_string()))
+    }
+
+    /// Waits for an event with these words, and returns it.
+    async fn with(&self, words: &str) -> String {
+        let find = || {
+            let events = self.0.lock().unwrap();
+            events.iter().find(|it| it.contains(words)).cloned()
+        };
+        eventually(async || find().is_some()).await;
+        find().unwrap()
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn advice_for_synod_ctl_names_the_way_without_a_port() {
+    let (peers, events) = (Peers::new(Protocol::Raft), Events::default());
+    let servers = peers.found().await;
+    let _joiner = tokio::spawn(serve(events.of(peers.node(4))));
+    let advice = events.with("members add").await;
+    assert!(advice.contains("`Server::admin`"), "{advice}");
+    stop_all(&servers).await;
+
+    let new = Peers::new(Protocol::Raft);
+    let alone = new.node(1).peers("node-1=node-1:1").wait_for_init(true);
+    let _founder = tokio::spawn(serve(events.of(alone)));
+    let advice = events.with("waits for `synod-ctl init`").await;
+    assert!(advice.contains("the empty file `init`"), "{advice}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_refused_recovery_says_that_a_voter_does_not_answer() {
+    let peers = Peers::new(Protocol::Raft);
+    let servers = peers.found().await;
+    stop_all(&servers[1..]).await;
+    sleep(Duration::from_secs(30)).await;
+    assert_says(servers[0].recover().await, "does not answer: start it");
+    stop_all(&servers[..1]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_recovery_reports_its_risks_in_one_line() {
+    let (peers, events) = (Peers::new(Protocol::Raft), Events::default());
+    let servers = peers.found().await;
+    stop_all(&servers[1..]).await;
+    let _emptied = [2, 3].map(|k| {
+        std::fs::remove_dir_all(peers.root.path().join(name(k))).unwrap();
+        tokio::spawn(serve(peers.node(k)))
+    });
+    eventually(async || servers[0].recover().await.is_ok()).await;
+    stop_all(&servers[..1]).await;
+
+    let _survivor = tokio::spawn(serve(events.of(peers.node(1))));
+    let report = events.with("from its own log").await;
+    assert!(report.contains("a recovery: acknowledged"), "{report}");
+    assert!(
+        !report.contains("; -") && !report.contains('\n'),
+        "{report}"
+    );
 }
 
 /// A network on which no other node can read a request for an operation.

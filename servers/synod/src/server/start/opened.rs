@@ -65,6 +65,8 @@ impl Opened {
         if checked.setup.waits_for_init {
             discard_init_file(&runtime, &settings).await?;
         }
+        settings.wording.lacks_port =
+            settings.clients.is_none() || settings.client_network.is_some();
         settings.engine.wording = settings.wording.clone();
         let (cluster, options) = (settings.cluster.id, settings.engine.clone());
         let engine = runtime.unblock(move || Engine::new(app, cluster, options));

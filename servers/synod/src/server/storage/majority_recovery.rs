@@ -142,6 +142,7 @@ fn replace_log(
         let report = survivor
             .report()
             .with_labels(&stored_wording(&settings.data).labels());
+        let report = report.replace("\n- ", "\n").replace(":\n", ": ");
         let report = report.replace('\n', "; ");
         settings.report(&Event::Warning(format!(
             "recovers the cluster from its own log: {report}"
