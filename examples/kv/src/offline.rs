@@ -54,7 +54,7 @@ pub(crate) async fn restore(args: &RestoreArgs) -> Result<(), String> {
     let report = server.restore_from(source).await;
     print_line(&report.map_err(crate::serve::explain)?.to_string());
     print_line(&format!(
-        "then run `serve --protocol {}` with --name {} and the same --peers, --data and --cluster-id",
+        "then run `serve --protocol {} --cluster-id {own}` with --name {} and the same --peers and --data",
         protocol.as_str(),
         args.node_name.escape_debug()
     ));

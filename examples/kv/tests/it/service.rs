@@ -151,7 +151,8 @@ fn a_node_founds_a_cluster_and_is_restored_under_another_name() {
     let restore = "restore saved --node-name=b --data node-1";
     let other = format!("{restore} --peers=b={address} --cluster-id=2");
     cluster.ask(&other).complains(1, "--accept-backup-of 1");
-    cluster.told(&format!("{other} --accept-backup-of=1"));
+    let report = cluster.told(&format!("{other} --accept-backup-of=1"));
+    assert!(report.contains("--cluster-id 2"), "{report}");
     std::fs::remove_dir_all(cluster.dir.path().join("node-1")).unwrap();
     cluster.told(&format!("{restore} --peers=b={address}"));
     let mut other = cluster.serve(1, &format!("--name=b --peers=b={address} --cluster-id=2"));
