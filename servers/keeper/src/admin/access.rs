@@ -77,6 +77,14 @@ impl Visit {
         Ok(caller)
     }
 
+    /// Refuses a visitor from another machine that has no login.
+    pub(super) fn check_local_or_login(&self, headers: &HeaderMap) -> Result<(), Refusal> {
+        if self.peer.is_loopback() || self.peer == self.local {
+            return Ok(());
+        }
+        self.caller(headers).map(drop)
+    }
+
     /// Returns whether the request names this server. A foreign site can point its own name at
     /// this address, and then read through the browser of its visitor (DNS rebinding). The browser
     /// gives that site no password, so a verified login needs no such check.

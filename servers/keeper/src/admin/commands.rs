@@ -54,7 +54,7 @@ pub(super) async fn run(name: &str, head: Parts, visit: Visit) -> (StatusCode, S
     };
     let answer = match name {
         "monitor" => Some(finish(name, Ok(monitor(summary).await))),
-        "connection_stat_reset" | "stat_reset" => Some(finish(name, reset(shared, &head))),
+        "connection_stat_reset" | "stat_reset" => Some(finish(name, reset(&visit, &head))),
         _ => match figures(name, shared, &summary) {
             Some(values) => Some(finish(name, Ok(values))),
             None => {
@@ -140,12 +140,13 @@ async fn monitor(summary: Summary) -> Value {
 }
 
 /// Any site can make a browser send a GET or a POST, but the POST then has an origin.
-fn reset(shared: &Shared, head: &Parts) -> Result<Value, Refusal> {
+fn reset(visit: &Visit, head: &Parts) -> Result<Value, Refusal> {
     if head.method != Method::POST || head.headers.contains_key(ORIGIN) {
         let why = "a reset needs a POST that is not from a browser, such as curl -X POST";
         return Err(Refusal(StatusCode::FORBIDDEN, why.into()));
     }
-    shared.inspect(|machine| machine.reset_statistics());
+    visit.check_local_or_login(&head.headers)?;
+    visit.shared.inspect(|machine| machine.reset_statistics());
     Ok(json!({}))
 }
 
@@ -153,7 +154,13 @@ fn reset(shared: &Shared, head: &Parts) -> Result<Value, Refusal> {
 fn list(name: &str, visit: &Visit, summary: &Summary, head: &Parts) -> Result<Value, Refusal> {
     let shared = &*visit.shared;
     if name == "stats" {
-        return Ok(with_connections(server_stats(summary), shared, connection));
+        let mut values = with_connections(server_stats(summary), shared, connection);
+        // A monitoring system still gets the figures.
+        if visit.check_local_or_login(&head.headers).is_err() {
+            values["connections"] = json!([]);
+            values["is_cut"] = true.into();
+        }
+        return Ok(values);
     }
     let caller = &visit.caller(&head.headers)?;
     let by_session = |(session, path): (SessionId, String)| (session.0.to_string(), path.into());
@@ -263,4 +270,71 @@ fn group(pairs: impl Iterator<Item = (String, Value)>) -> Value {
 fn snake_case(key: &str) -> String {
     let spell = |c: char| c.is_ascii_uppercase().then_some('_').into_iter().chain([c]);
     String::from_iter(key.chars().flat_map(spell)).to_ascii_lowercase()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::IpAddr;
+    use std::sync::Arc;
+
+    use hyper::header::AUTHORIZATION;
+    use synod::test::MemoryCluster;
+    use synod_monitor::Task;
+
+    use super::*;
+    use crate::Keeper;
+
+    /// `super:test`, as a header and as a setting.
+    const LOGIN: &str = "Basic c3VwZXI6dGVzdA==";
+    const DIGEST: &str = "superDigest=super:D/InIHSb7yEEbrWz8b9l71RjZJU=";
+
+    #[tokio::test]
+    async fn another_machine_needs_a_login_to_reset_or_to_see_the_clients() {
+        let directory = tempfile::tempdir().unwrap();
+        let text = format!(
+            "dataDir=/data\nclientPort=0\nclientPortAddress=127.0.0.1\n\
+             admin.enableServer=false\nDigestAuthenticationProvider.{DIGEST}"
+        );
+        let mut config: crate::Config = text.parse().unwrap();
+        config.data_dir = directory.path().into();
+        let node = MemoryCluster::new(1).node(1).on_event(|_| {});
+        let keeper = Keeper::launch(config, node).await.unwrap();
+        let address = keeper.local_addr().to_string();
+        let _client = zookeeper_client::Client::connect(&address).await.unwrap();
+
+        // The visit is only a value, so no packet goes to these addresses.
+        let (remote, own) = (IpAddr::from([192, 0, 2, 1]), IpAddr::from([192, 0, 2, 2]));
+        let loopback = keeper.local_addr().ip();
+        for (peer, local, login, is_admitted) in [
+            (remote, loopback, None, false),
+            (remote, loopback, Some("Basic YTpi"), false),
+            (remote, loopback, Some(LOGIN), true),
+            (loopback, IpAddr::from([127, 0, 1, 1]), None, true),
+            (own, own, None, true),
+        ] {
+            let post = async |name| {
+                let mut head = hyper::Request::post("/").body(()).unwrap().into_parts().0;
+                head.headers
+                    .extend(login.map(|it| (AUTHORIZATION, it.parse().unwrap())));
+                let visit = Visit {
+                    shared: Arc::clone(&keeper.shared),
+                    task: Arc::new(Task::start("keeper_admin", 0)),
+                    peer,
+                    local,
+                };
+                run(name, head, visit).await
+            };
+            let (status, stats) = post("stats").await;
+            assert!(status.is_success() && stats.contains("node_count"));
+            let has_clients = stats.contains("remote_socket_address");
+            assert_eq!(has_clients, is_admitted, "{peer} {login:?}");
+            for name in ["srst", "crst"] {
+                assert_eq!(post(name).await.0.is_success(), is_admitted, "{name}");
+            }
+            for name in ["ruok", "mntr", "srvr"] {
+                assert!(post(name).await.1.contains("\"error\" : null"), "{name}");
+            }
+        }
+        keeper.shutdown().await.unwrap();
+    }
 }
