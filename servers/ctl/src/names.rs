@@ -73,6 +73,7 @@ impl Names {
         let non_voters = running
             .map(|entry| entry.node)
             .filter(|node| !view.voters.contains(node));
+        let mut advises_recovery = !view.is_leader();
         let advise = |node: NodeId| {
             let label = self.label(node);
             let word = self
@@ -107,7 +108,9 @@ impl Names {
                     "if that of node {voter} is lost, run `{program} members replace {word}`"
                 );
                 let recover = format!("; without a leader, see `{program} members recover --help`");
-                let rest = if view.is_leader() { "" } else { &recover };
+                // A recovery concerns the whole cluster, so only the first node has that advice.
+                let rest = if advises_recovery { &*recover } else { "" };
+                advises_recovery = false;
                 format!("node {label} has returned with another volume: {replace}{rest}")
             } else {
                 // A removed node looks the same as a new one.
@@ -132,5 +135,39 @@ impl Names {
     /// Returns a text that a server has sent, or that an error holds, with names.
     pub(crate) fn in_received(&self, text: &str) -> String {
         name_nodes(text, &self.labels)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_advice_to_recover_stands_once() {
+        let mut roster = Roster::default();
+        for (id, name) in (1..).zip(["a", "b", "c", "b", "c"]) {
+            let mut entry = RosterEntry::default();
+            entry.node = NodeId(id);
+            entry.name = Some(name.into());
+            entry.is_running = !matches!(id, 2 | 3);
+            roster.entries.push(entry);
+        }
+        let names = Names::new(Some(roster));
+        let mut view = NodeStatus::default();
+        view.node = NodeId(1);
+        view.voters = [1, 2, 3].map(NodeId).into();
+        let count = |view: &NodeStatus, words: &str| {
+            let waiting = names.waiting(view, "synod-ctl");
+            waiting
+                .iter()
+                .filter(|it| it.advice.contains(words))
+                .count()
+        };
+        assert_eq!(count(&view, "members replace"), 2);
+        assert_eq!(count(&view, "members recover"), 1);
+
+        view.role = "leader".into();
+        view.leader = Some(view.node);
+        assert_eq!(count(&view, "members recover"), 0);
     }
 }
