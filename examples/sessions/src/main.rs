@@ -52,3 +52,21 @@ async fn run(command: Command) -> Result<(), axum::BoxError> {
         },
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn beyond_loopback_the_number_of_founders_has_no_default() {
+        let parse = |options: &str| {
+            let line = format!("synod-sessions node --name a --data a {options}");
+            let parsed = Command::try_parse_from(line.split_whitespace());
+            parsed.map(drop).map_err(|why| why.to_string())
+        };
+        for options in ["", "--expect 5", "--trusted-network --expect 3"] {
+            assert_eq!(parse(options), Ok(()));
+        }
+        assert!(parse("--trusted-network").unwrap_err().contains("--expect"));
+    }
+}

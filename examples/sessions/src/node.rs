@@ -33,9 +33,10 @@ pub(crate) struct Settings {
     #[arg(long)]
     seeds: Option<String>,
     /// Says that only trusted programs can reach the ports, which is required beyond loopback
-    #[arg(long)]
+    #[arg(long, requires = "expect")]
     trusted_network: bool,
-    /// The members to wait for before founding a cluster; more than half of its nodes
+    /// The members to wait for before founding a cluster; more than half of its nodes. Required
+    /// with --trusted-network
     #[arg(long, default_value_t = 3)]
     expect: usize,
     /// The seconds for which a member that is down keeps its place in the layout
