@@ -26,6 +26,10 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The parameter with which a URL for `mysql_async` declines TLS.
 const NO_TLS_FOR_XA: &str = "require_ssl=false";
 
+/// The default of sqlx, which accepts any certificate, and also a server without TLS. Without any
+/// TLS, MySQL's usual login would fail.
+const ANY_TLS_FOR_OUTBOX: &str = "ssl-mode=preferred";
+
 #[derive(Args, Debug)]
 #[command(next_help_heading = "Database")]
 pub(crate) struct Options {
@@ -137,10 +141,7 @@ impl Server {
     pub(super) fn mysql(&self) -> Result<mysql_async::Opts, Failure> {
         let options = mysql_async::Opts::from_url(&self.url).map_err(|it| self.invalid(it))?;
         let Some((path, _)) = self.authorities.clone() else {
-            // The driver's settings do not tell this choice from its default.
-            let (_, query) = self.url.split_once('?').unwrap_or_default();
-            let declines_tls = query.split('&').any(|it| it == NO_TLS_FOR_XA);
-            let has_chosen = declines_tls || options.ssl_opts().is_some();
+            let has_chosen = self.has_parameter(NO_TLS_FOR_XA) || options.ssl_opts().is_some();
             if !has_chosen && options.socket().is_none() && is_remote(options.ip_or_hostname()) {
                 return Err(self.unencrypted(NO_TLS_FOR_XA));
             }
@@ -159,10 +160,10 @@ impl Server {
         if let Some((path, _)) = &self.authorities {
             return Ok(options.ssl_mode(MySqlSslMode::VerifyIdentity).ssl_ca(path));
         }
-        // The default mode accepts any certificate, and also a server without TLS.
-        let has_chosen = !matches!(options.get_ssl_mode(), MySqlSslMode::Preferred);
+        let has_chosen = self.has_parameter(ANY_TLS_FOR_OUTBOX)
+            || !matches!(options.get_ssl_mode(), MySqlSslMode::Preferred);
         if !has_chosen && options.get_socket().is_none() && is_remote(options.get_host()) {
-            return Err(self.unencrypted("ssl-mode=disabled"));
+            return Err(self.unencrypted(ANY_TLS_FOR_OUTBOX));
         }
         Ok(options)
     }
@@ -179,7 +180,15 @@ impl Server {
         }
     }
 
-    /// Returns the refusal of a URL that leaves TLS open. `choice` is its parameter for no TLS.
+    /// The drivers' settings do not tell a choice from their default.
+    fn has_parameter(&self, parameter: &str) -> bool {
+        let (_, query) = self.url.split_once('?').unwrap_or_default();
+        query
+            .split('&')
+            .any(|it| it.eq_ignore_ascii_case(parameter))
+    }
+
+    /// Returns the refusal of a URL that leaves TLS open. `choice` is the parameter that ends it.
     fn unencrypted(&self, choice: &str) -> Failure {
         self.invalid(format_args!(
             "its host is not a loopback address, so others could read the password and the data: \
@@ -263,14 +272,18 @@ mod tests {
         let (postgres, mysql) = ("postgres://db.example/shop", "mysql://db.example/shop");
         for (url, driver, setting) in [
             (postgres, 0, "sslmode=disable"),
-            (mysql, 0, "ssl-mode=disabled"),
+            (mysql, 0, "ssl-mode=preferred"),
             (mysql, 1, "require_ssl=false"),
         ] {
             let refusal = refusals(url, false).remove(driver);
             assert!(refusal.is_some_and(|it| it.contains(setting)), "{setting}");
             assert_eq!(refusals(&format!("{url}?{setting}"), false)[driver], None);
         }
-        for (driver, tls) in [(0, "ssl-mode=verify_identity"), (1, "require_ssl=true")] {
+        for (driver, tls) in [
+            (0, "ssl-mode=disabled"),
+            (0, "ssl-mode=verify_identity"),
+            (1, "require_ssl=true"),
+        ] {
             assert_eq!(refusals(&format!("{mysql}?{tls}"), false)[driver], None);
         }
     }
