@@ -119,23 +119,11 @@ impl Wording {
             "" => fact,
             advice => format!("{fact}{gap}{advice}"),
         };
-        match self.instead_of_ctl(&text) {
-            Some(way) => format!("{text}; synod-ctl cannot reach this node, so {way} instead"),
-            None => text,
+        // A program with advice of its own is run by operators, who cannot call the library.
+        if self.lacks_port && self.advise.is_none() && text.contains("`synod-ctl members") {
+            return text + "; if no member has a port for clients, use `Server::admin` on one";
         }
-    }
-
-    /// Returns the substitute for a command in `text`, if this node has no port for the command.
-    /// A program with advice of its own is run by operators, who cannot call the library.
-    fn instead_of_ctl(&self, text: &str) -> Option<&'static str> {
-        if !self.lacks_port || self.advise.is_some() {
-            None
-        } else if text.contains("waits for `synod-ctl init`") {
-            Some("create the empty file `init` in its directory")
-        } else {
-            let way = "use `Server::admin` on a member (`add_named`, `remove_named`, `recover`)";
-            text.contains("`synod-ctl members").then_some(way)
-        }
+        text
     }
 
     /// Returns the same, followed by the failure at each address.

@@ -196,8 +196,8 @@ async fn advice_for_synod_ctl_names_the_way_without_a_port() {
     let new = Peers::new(Protocol::Raft);
     let alone = new.node(1).peers("node-1=node-1:1").wait_for_init(true);
     let _founder = tokio::spawn(serve(events.of(alone)));
-    let advice = events.with("waits for `synod-ctl init`").await;
-    assert!(advice.contains("the empty file `init`"), "{advice}");
+    let advice = events.with("has no port for clients").await;
+    assert!(advice.contains("create the empty file"), "{advice}");
 }
 
 #[tokio::test(start_paused = true)]
