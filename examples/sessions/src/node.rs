@@ -117,6 +117,6 @@ pub(crate) async fn run(
 
 /// Names the option of this program in place of the methods of the builders.
 fn untrusted(remote: &str) -> BoxError {
-    let advice = "pass --trusted-network if only trusted programs can reach its ports";
+    let advice = "pass --trusted-network and --expect if only trusted programs can reach its ports";
     format!("this example has no TLS, and {remote} is not a loopback address; {advice}").into()
 }
