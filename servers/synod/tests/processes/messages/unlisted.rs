@@ -58,4 +58,13 @@ pub(super) const MESSAGES: &[&str] = &[
     "event: …… was deleted or replaced, so a restart loses the data of this node",
     "event: …the disk is full: the node uses … bytes and has … left",
     "event: …the disk has had no slow write for 10s; the longest took …",
+    "start: …it was written by raft, and this node runs zab",
+    "start: …a peer runs …, and this node …",
+    "event: …… has other names in its list",
+    "event: …… has other weights than this node",
+    "event: …refused …: another cluster of the same id: …",
+    "event: …… has committed other entries than this node, from … up to …",
+    "event: …has failed the command of entry …: cannot use the table …",
+    "event: …has failed the command of entry …: it has panicked: …",
+    "event: …has failed the upgrade to version …",
 ];
