@@ -94,7 +94,8 @@ standalone::(stalled_readers_share|a_start_needs_no_more_memory).*'
     # On Windows, nobody else can read a file that redb has locked.
     say 'redb_damage::(a_damaged_record|a_truncated_file|an_open_storage|no_damage_).*'
     # The linker of MinGW drops the table in which `zookeeper-client` looks for its runtime.
-    say '(locks|recipes)::.*'
+    say '(locks|recipes)::.*
+admin::commands::tests::another_machine_needs_a_login.*'
 }
 
 # Ends the processes of the Wine that `start_wine` has started.

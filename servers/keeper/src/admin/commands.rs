@@ -289,6 +289,10 @@ mod tests {
     const DIGEST: &str = "superDigest=super:D/InIHSb7yEEbrWz8b9l71RjZJU=";
 
     #[tokio::test]
+    #[cfg_attr(
+        all(windows, target_env = "gnu"),
+        ignore = "zookeeper-client finds no runtime under MinGW"
+    )]
     async fn another_machine_needs_a_login_to_reset_or_to_see_the_clients() {
         let directory = tempfile::tempdir().unwrap();
         let text = format!(
