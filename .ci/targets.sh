@@ -82,7 +82,7 @@ impossible_under_wine() {
     say 'file::(a_write_keeps_the_mode|a_store_whose_link|writers_exclude_each_other_while).*
 wal_disk::files_are_for_their_owner_only
 wal_gone::a.*_(renamed_at_any_step|a_copy_that_returns|an_exact_copy|has_its_name|is_not_accused|its_directory_goes).*
-tables::tests::a_compaction_without_descriptors_leaves_no_file
+tables::tests::shortages::a_compaction_without_descriptors_leaves_no_file
 a_(limit_on_files_ends_the_log|log_goes_on_when_the_process|full_disk_ends_the_log).*
 demo::(a_signal_ends_it|its_nodes_do_not_outlive).*
 members::a_leader_hands_over_on_sigterm
