@@ -46,7 +46,7 @@ pub use stored::{Members, ProtocolState, ReplicaSettings, StoredState};
 /// `L` a [`LocalLog`](crate::replication::LocalLog). The protocol starts a replica from a [`StoredState`], adds what it must
 /// remember (terms, votes, epochs) and implements [`ReplicaNode`].
 ///
-/// `dev/docs/replica.md` explains the parts, and follows an entry through them.
+/// `dev/docs/replica.md` explains the parts.
 #[doc(hidden)]
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Replica<C, M, D, N, L = LeaderLog> {
