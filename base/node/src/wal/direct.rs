@@ -16,7 +16,8 @@ const KEPT: usize = 2 * BLOCK as usize;
 #[derive(Debug)]
 pub(super) struct DirectWriter {
     file: LogFile,
-    buffer: Vec<u8>,
+    /// The buffer of short writes, whose blocks are mostly padding. Each write leaves it blank.
+    zeros: Vec<u8>,
 }
 
 impl DirectWriter {
@@ -24,7 +25,7 @@ impl DirectWriter {
     pub(super) fn open(dir: &LogDirectory, name: &str) -> Option<Self> {
         Some(Self {
             file: dir.open_direct(name)?,
-            buffer: buffer_for(KEPT),
+            zeros: vec![0; KEPT + BLOCK as usize],
         })
     }
 
@@ -36,19 +37,25 @@ impl DirectWriter {
         offset: u64,
         len: usize,
     ) -> Result<bool, StorageError> {
-        let mut large = (len > KEPT).then(|| buffer_for(len));
-        let buffer = large.as_mut().unwrap_or(&mut self.buffer);
-        let address = buffer.as_ptr().addr();
-        let start = address.next_multiple_of(BLOCK as usize) - address;
-        // The bytes before the aligned position are set only once.
-        buffer.resize(start, 0);
-        buffer.extend_from_slice(records);
-        buffer.resize(start + len, 0);
-        self.file.write_unless_refused(&buffer[start..], offset)
+        if len > KEPT {
+            let mut buffer = Vec::with_capacity(len + BLOCK as usize);
+            let start = aligned(&buffer);
+            buffer.resize(start, 0);
+            buffer.extend_from_slice(records);
+            buffer.resize(start + len, 0);
+            return self.file.write_unless_refused(&buffer[start..], offset);
+        }
+        let start = aligned(&self.zeros);
+        let blocks = &mut self.zeros[start..start + len];
+        blocks[..records.len()].copy_from_slice(records);
+        let written = self.file.write_unless_refused(blocks, offset);
+        blocks[..records.len()].fill(0);
+        written
     }
 }
 
-/// Returns a buffer with room for `len` bytes from an aligned position on.
-fn buffer_for(len: usize) -> Vec<u8> {
-    Vec::with_capacity(len + BLOCK as usize)
+/// Returns the first position in `buffer` whose address is a multiple of a block.
+fn aligned(buffer: &[u8]) -> usize {
+    let address = buffer.as_ptr().addr();
+    address.next_multiple_of(BLOCK as usize) - address
 }
