@@ -132,11 +132,9 @@ impl Gate {
             return Some(ClientAnswer::NotLeader);
         }
         let is_current = since <= self.engine.version() && self.upgrade().is_none();
-        let is_uniform = lock(&self.lifecycle)
-            .contacts
-            .other_builds()
-            .next()
-            .is_none();
+        // All builds read plain bytes alike.
+        let is_uniform = !self.rules.is_typed()
+            || (lock(&self.lifecycle).contacts.other_builds().next()).is_none();
         if is_current && is_uniform {
             return None;
         }
@@ -148,7 +146,7 @@ impl Gate {
             return Some(answer);
         }
 
-        if is_uniform || self.rules.read.is_none() {
+        if is_uniform {
             return None;
         }
 
