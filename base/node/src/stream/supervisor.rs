@@ -1,7 +1,7 @@
 //! The future that drives all connections: it dials peers, accepts connections and runs the links.
 
 use alloc::sync::Arc;
-use core::future::poll_fn;
+use core::future::{pending, poll_fn};
 use core::pin::pin;
 use core::task::{Context, Poll};
 use core::time::Duration;
@@ -40,7 +40,9 @@ pub(crate) fn supervise(shared: Arc<Shared>) -> BoxFuture<'static, ()> {
 }
 
 async fn drive(shared: Arc<Shared>, end: EndGuard) {
-    let mut tasks = Tasks::new();
+    // The set asks for another poll whenever it has polled all its tasks. Without an idle one, that
+    // would follow each broadcast of a node that has dialled all its peers.
+    let mut tasks = Tasks::from_iter([pending().boxed()]);
     let network = lock(&shared.network).clone();
     if let Some(network) = network {
         let mut incoming = pin!(accepting(&shared, network));
