@@ -240,7 +240,8 @@ impl Drop for Recorder<'_> {
 
         progress("");
         if !table.rows.is_empty() {
-            println!("\n{}\n\n{}", table.title, text::Grid::of(&table));
+            let heading = format!("{}\n{}", table.title, table.note);
+            println!("\n{}\n\n{}", heading.trim_end(), text::Grid::of(&table));
             self.bench.part.borrow_mut().tables.push(table);
             // This keeps the table if the process is killed. The last save reports errors.
             let _ = self.bench.save();

@@ -67,9 +67,11 @@ fn overview(part: &Part) -> Html {
     html! {
         a href={ "#" (part.name) } {
             strong { (part.name) }
-            span.ahead { "▲ " (count(Verdict::Ahead)) " ahead" }
-            span { "≈ " (count(Verdict::Level)) " level" }
-            span.behind { "▼ " (count(Verdict::Behind)) " behind" }
+            @if !verdicts.is_empty() {
+                span.ahead { "▲ " (count(Verdict::Ahead)) " ahead" }
+                span { "≈ " (count(Verdict::Level)) " level" }
+                span.behind { "▼ " (count(Verdict::Behind)) " behind" }
+            }
             small { (ours) }
             @if !baselines.is_empty() { small { "Not counted, as baselines: " (baselines.join(", ")) } }
             @for warning in part.warnings() { small { (warning) } }
@@ -91,7 +93,7 @@ fn losses(part: &Part) -> Html {
     html! {
         @if !losses.is_empty() {
             details.losses open[losses.len() <= 10] {
-                summary { "The rows in which a peer is better: " (losses.len()) }
+                summary { "The rows (▼ or ≈) in which the median of a peer is better: " (losses.len()) }
                 ul { @for (ratio, title, row, peer) in losses {
                     li { (title) ", " (row.case) ": " (row.subject.name) " is " (number(ratio)) " × " (peer) }
                 } }

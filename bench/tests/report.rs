@@ -114,7 +114,7 @@ fn opens(program: OsString) {
         ("svg text", "p99"),
         ("svg text", "ms since the fault"),
         ("nav", "1 behind"),
-        (".losses summary", "a peer is better: 1"),
+        (".losses summary", "the median of a peer is better: 1"),
         (".losses li", "loss: synod is 0.250 × peer"),
         (".warning", "etcd: install it"),
     ] {

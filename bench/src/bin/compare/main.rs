@@ -39,6 +39,9 @@ const EMBEDDED: &str = "embedded";
 /// they are named.
 const SLOW_TO_BUILD: [&str; 5] = [EMBEDDED, "service", "count", "lock", "outbox"];
 
+const LEGEND: &str = "A figure is a median, with the range of the passes in parentheses. \
+    `× peer` says how many times better a row is than that peer at its best.";
+
 /// Compares synod with its peers, and writes the results as JSON and as a page with plots.
 #[derive(Parser)]
 #[command(bin_name = "cargo compare")]
@@ -46,7 +49,7 @@ struct Options {
     /// The parts to run [default: all]
     #[arg(value_parser = PARTS)]
     parts: Vec<String>,
-    /// Fewer passes and cases; the parts that start servers run only if they are named
+    /// Fewer passes and cases; the parts that take longest to build run only if they are named
     #[arg(long)]
     quick: bool,
     /// Passes over all subjects
@@ -97,7 +100,7 @@ fn compare(options: &Options) -> Result {
         true => !(options.quick && SLOW_TO_BUILD.contains(name)),
         false => options.parts.iter().any(|it| it == name),
     };
-    let names = Vec::from_iter(PARTS.into_iter().filter(is_wanted));
+    let (names, others): (Vec<_>, Vec<_>) = PARTS.into_iter().partition(is_wanted);
     let own = options.own.join(" ");
     let has_owner = own.is_empty() || names.len() == 1;
     ensure!(has_owner, "`-- {own}` needs exactly one part before it");
@@ -112,6 +115,7 @@ fn compare(options: &Options) -> Result {
     let supervisor = Supervisor::new()?;
     let mut summary = String::new();
     let mut failed = Vec::new();
+    let mut has_results = false;
     for (number, &name) in (1..).zip(&names) {
         if supervisor.is_interrupted() {
             break;
@@ -135,11 +139,17 @@ fn compare(options: &Options) -> Result {
         if options.own.is_empty() || !part.tables.is_empty() {
             report.insert(part);
             report.write(&options.json)?;
+            has_results = true;
         }
     }
 
-    eprintln!("{summary}");
-    write_page(&report, &options.json)?;
+    if has_results {
+        eprintln!("\n{LEGEND}\n{summary}");
+        if options.quick && options.parts.is_empty() {
+            eprintln!("\nNot run, unless you name them: {}", others.join(", "));
+        }
+        write_page(&report, &options.json)?;
+    }
     ensure!(!supervisor.is_interrupted(), "interrupted");
     ensure!(failed.is_empty(), "failed: {}", failed.join(", "));
     Ok(())

@@ -13,23 +13,23 @@ const NOW: Instant = Instant::START;
 
 pub(crate) fn compare(bench: &Bench) {
     let table = bench.table("passes", "Passes over all entries, for each entry");
-    let subjects = [
-        "synod",
-        "quick_cache",
-        "synod, shared",
-        "quick_cache, shared",
-    ];
+    let subjects = ["synod", "quick_cache"];
     let entries = || (0..ENTRIES as u64).map(|number| (format!("user:{number}"), number));
     // The group has one entry in a hundred.
     let is_in_group = |_: &String, value: &u64| value.is_multiple_of(100);
     let is_kept = |key: &String, value: &u64| !is_in_group(key, value);
-    for (call, case) in ["iter", "invalidate_if", "invalidate_all"]
-        .into_iter()
-        .enumerate()
-    {
+    let calls = ["iter", "invalidate_if", "invalidate_all"].into_iter();
+    // A cache that threads can share is compared only with another such cache.
+    let cases = calls.enumerate().flat_map(|(call, name)| {
+        [
+            (call, false, name.into()),
+            (call, true, format!("{name}, shared")),
+        ]
+    });
+    for (call, is_shared, case) in cases {
         for turn in table.turns(case, subjects, bench.passes(9, 3)) {
-            let nanos = match turn.index {
-                0 => {
+            let nanos = match (is_shared, turn.index) {
+                (false, 0) => {
                     let mut cache = LocalCache::builder(2 * ENTRIES as u64)
                         .build()
                         .expect(VALID);
@@ -40,7 +40,7 @@ pub(crate) fn compare(bench: &Bench) {
                         _ => cache.invalidate_all(),
                     })
                 }
-                1 => {
+                (false, _) => {
                     let mut cache = quick_cache::unsync::Cache::new(2 * ENTRIES);
                     entries().for_each(|(key, value)| cache.insert(key, value));
                     time(ENTRIES, || match call {
@@ -49,7 +49,7 @@ pub(crate) fn compare(bench: &Bench) {
                         _ => cache.clear(),
                     })
                 }
-                2 => {
+                (true, 0) => {
                     let cache = Cache::builder(2 * ENTRIES as u64).build().expect(VALID);
                     entries().for_each(|(key, value)| _ = cache.insert(key, value));
                     time(ENTRIES, || match call {
@@ -62,7 +62,7 @@ pub(crate) fn compare(bench: &Bench) {
                         }
                     })
                 }
-                _ => {
+                (true, _) => {
                     let cache = quick_cache::sync::Cache::new(2 * ENTRIES);
                     entries().for_each(|(key, value)| cache.insert(key, value));
                     time(ENTRIES, || match call {
