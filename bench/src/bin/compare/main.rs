@@ -149,6 +149,8 @@ fn compare(options: &Options) -> Result {
             eprintln!("\nNot run, unless you name them: {}", others.join(", "));
         }
         write_page(&report, &options.json)?;
+    } else if !failed.is_empty() {
+        eprintln!("{summary}");
     }
     ensure!(!supervisor.is_interrupted(), "interrupted");
     ensure!(failed.is_empty(), "failed: {}", failed.join(", "));
