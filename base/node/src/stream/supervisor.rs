@@ -45,7 +45,9 @@ async fn drive(shared: Arc<Shared>, end: EndGuard) {
     let mut tasks = Tasks::from_iter([pending().boxed()]);
     let network = lock(&shared.network).clone();
     if let Some(network) = network {
-        let mut incoming = pin!(accepting(&shared, network));
+        let incoming = pin!(accepting(&shared, network));
+        // Each message wakes this future. `select_all` polls the listener only if that has news.
+        let mut incoming = stream::select_all([incoming]);
         poll_fn(|cx| {
             shared.supervisor.register(cx.waker());
             let mut table = lock(&shared.table);
@@ -58,7 +60,7 @@ async fn drive(shared: Arc<Shared>, end: EndGuard) {
             }
             drop(table);
             for round in 1..=ACCEPTS {
-                let Poll::Ready(Some(it)) = incoming.as_mut().poll_next(cx) else {
+                let Poll::Ready(Some(it)) = incoming.poll_next_unpin(cx) else {
                     break;
                 };
                 tasks.push(accept(&shared, it));
