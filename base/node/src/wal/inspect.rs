@@ -96,8 +96,8 @@ impl Inspection {
     ///
     /// Those of [`inspect`].
     pub fn open_on(directory: Arc<dyn Directory>, config: WalConfig) -> Result<Self, StorageError> {
-        let dir = LogDirectory::new(directory);
-        let lock = dir.lock(LOCK)?;
+        let whole = LogDirectory::new(directory);
+        let lock = whole.lock(LOCK)?;
         let read = |view: &LogDirectory| {
             let found = read_unrepaired(view, &config)?;
             // A log that is cut before its first state would pass for that of a new node.
@@ -106,11 +106,13 @@ impl Inspection {
             }
             Ok(found)
         };
-        let (mut dir, mut found) = Salvage::read(&dir, config.group(), read)?;
+        let (mut dir, mut found) = Salvage::read(&whole, config.group(), read)?;
         if dir.salvage.is_cut {
             let (names, current) = (dir.list()?, &found.0.catalog.snapshot);
             Arc::make_mut(&mut dir.salvage).hide_snapshots(names, current.as_ref().map(|it| it.0));
             found = read(&dir)?;
+            // A partly received snapshot is hidden now. The cause to report is the damaged record.
+            found.2 = found.2.and_then(|_| read(&whole).err());
         }
         let (shared, report, staged_damage) = found;
         let salvaged = (!dir.salvage.findings.is_empty()).then(|| dir.clone());

@@ -224,6 +224,8 @@ fn a_cut_within_a_received_snapshot_is_not_stored() {
     let before = files.list().unwrap();
     let log = Inspection::open_on(Arc::new(files.clone()), config(None)).unwrap();
     assert_eq!(log.contents().last().0, 1);
-    assert!(matches!(log.mend(), Err(StorageError::Corrupt { .. })));
+    let error = log.mend().unwrap_err();
+    let names_it = matches!(&error, StorageError::Corrupt { place, .. } if place.ends_with(name));
+    assert!(names_it, "{error}");
     assert_eq!(files.list().unwrap(), before);
 }

@@ -1,13 +1,15 @@
 //! Damage in the logs of stopped nodes.
 
 use std::fs;
+use std::sync::Arc;
 
 use synod::bytes::Bytes;
-use synod::node::wal::{self, WalConfig};
+use synod::node::wal::{Inspection, OsDirectory, WalConfig};
 use synod_core::frame::read_frame;
 
 use super::super::run::{Result, Subject};
 use super::Hosts;
+use crate::trial;
 
 impl Hosts<'_> {
     /// Flips one bit in the log of each node, and garbles a record of `node`.
@@ -23,16 +25,25 @@ impl Hosts<'_> {
             self.damage_record(host, 1 << self.run.below(8), usize::MAX)?;
         }
         self.damage_record(node, 0xff, 20)?;
-        match wal::inspect(self.path(node, "log"), WalConfig::default()) {
-            // The record is older than the snapshot, so the operator replaces the node.
-            Err(_) => self.lose_disk(node).await,
+        if !self.can_mend(node)? {
+            // The record is older than the snapshot, or within the transfer of one.
+            self.lose_disk(node).await;
+        } else if !matches!(self.run.soak.subject, Subject::Memory) {
             // The database is ahead of the rest of the log.
-            Ok(_) if !matches!(self.run.soak.subject, Subject::Memory) => {
-                self.lose_database(node).await;
-            }
-            Ok(_) => {}
+            self.lose_database(node).await;
         }
         Ok(())
+    }
+
+    /// Tries it on a copy, so that the server still finds the damage.
+    fn can_mend(&self, node: u64) -> Result<bool> {
+        let copy = trial::directory("mend");
+        for file in fs::read_dir(self.path(node, "log"))?.flatten() {
+            fs::copy(file.path(), copy.path().join(file.file_name()))?;
+        }
+        let directory = Arc::new(OsDirectory::new(copy.path())?);
+        let log = Inspection::open_on(directory, WalConfig::default());
+        Ok(log.and_then(Inspection::mend).is_ok())
     }
 
     /// Flips `bits` in a byte of one of the `last` records of the newest segment.
