@@ -112,7 +112,7 @@ impl Inspection {
             Arc::make_mut(&mut dir.salvage).hide_snapshots(names, current.as_ref().map(|it| it.0));
             found = read(&dir)?;
             // A partly received snapshot is hidden now. The cause to report is the damaged record.
-            found.2 = found.2.and_then(|_| read(&whole).err());
+            found.2 = found.2.map(|hidden| read(&whole).err().unwrap_or(hidden));
         }
         let (shared, report, staged_damage) = found;
         let salvaged = (!dir.salvage.findings.is_empty()).then(|| dir.clone());
