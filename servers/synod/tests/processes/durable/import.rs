@@ -11,7 +11,7 @@ use synod_testkit::wait::eventually;
 use super::{add, rows, single, start, submit};
 use crate::fake::{Disk, Fake};
 use crate::support::{
-    Counters, PATIENCE, PROTOCOLS, all_ready, as_learner, as_voter, assert_says, id, soon,
+    Counters, PATIENCE, PROTOCOLS, all_ready, as_learner, as_voter, assert_says, soon,
 };
 
 fn filled(rows: &str) -> Disk {
@@ -243,8 +243,10 @@ async fn with_filled_founder(protocol: Protocol, at: usize) -> ([Disk; 3], Vec<S
     let mut disks = <[Disk; 3]>::default();
     disks[at] = declared("x", true);
     let servers = join_all((1..).zip(&disks).map(|(id, it)| start(node(id), it))).await;
-    // ZAB has no priorities, and elects the highest of the random ids.
-    if protocol == Protocol::Zab && servers.iter().any(|it| id(it) > id(&servers[2])) {
+    let leader = || servers.iter().find_map(|it| it.node().leader());
+    eventually(async || leader().is_some()).await;
+    // ZAB has no priorities. It elects the highest of the random ids that have started in time.
+    if protocol == Protocol::Zab && leader() != Some(servers[2].node().node()) {
         join_all(servers.iter().map(Server::shutdown)).await;
         return Box::pin(with_filled_founder(protocol, at)).await;
     }
