@@ -159,7 +159,10 @@ fn who_comes_and_goes_leaves_no_request_behind() {
         let _none = node.handle.status().now_or_never();
         let _none = node.handle.events();
     }
-    block_on(node.handle.status()).unwrap();
+    // The first answer may end a turn that began before the last requests were queued.
+    for _ in 0..2 {
+        block_on(node.handle.status()).unwrap();
+    }
     let mut stream = node.handle.committed_from(end.next());
     assert!(stream.next().now_or_never().is_none());
     let next = node.propose("y").index;
