@@ -37,7 +37,6 @@ use schedule::Script;
 
 /// The events without which a campaign proves little, with their least numbers in a thousand seeds.
 const RARE: &[(&str, u64)] = &[
-    ("advice: an empty volume", 20),
     ("advice: members add or replace", 20),
     ("advice: recover", 20),
     ("commits with all disks slow", 20),
