@@ -38,11 +38,22 @@ impl<D: Database, S> PostgresLocks<D, S> {
         if let Some(mark) = known.as_ref().filter(covers) {
             return Ok(Arc::clone(mark));
         }
-        for _ in 0..ATTEMPTS {
+        let (mut failures, mut last) = (0, None);
+        while failures < ATTEMPTS {
             match self.update_mark(leases).await {
-                Ok(Some(mark)) => return Ok(Arc::clone(known.insert(Arc::new(mark)))),
-                Ok(None) => {}
-                Err(error) if is_changed(&error) => {}
+                Ok(mark) if mark.is_stored() => {
+                    return Ok(Arc::clone(known.insert(Arc::new(mark))));
+                }
+                Ok(mark) => {
+                    // Any number of clients may add their leases first. That ends, because the
+                    // leases of a mark only grow, and have a limit.
+                    let is_overtaken = last.is_some_and(|last: Finding| {
+                        last.signs() == mark.signs() && last.stored != mark.stored
+                    });
+                    failures += u32::from(!is_overtaken);
+                    last = Some(mark);
+                }
+                Err(error) if is_changed(&error) => failures += 1,
                 // The caller's own statement was not sent.
                 Err(error) if error.may_have_effect() => {
                     return Err(SqlError::NotSent(error.to_string()));
@@ -61,15 +72,15 @@ impl<D: Database, S> PostgresLocks<D, S> {
         longest.checked_sub(mark.since_loss()?)
     }
 
-    /// Returns the mark if it is up to date, and otherwise tries to write it.
-    async fn update_mark(&self, leases: &[Option<Lease>]) -> Result<Option<Finding>, SqlError> {
+    /// Reads the mark, and tries to write it unless it is up to date.
+    async fn update_mark(&self, leases: &[Option<Lease>]) -> Result<Finding, SqlError> {
         let table = &self.tables.locks;
         let mut finding = Finding::read(self.checked().await?, table, "name").await?;
         for (name, length) in leases.iter().flatten() {
             finding.add_lease(name, *length);
         }
         if finding.is_stored() {
-            return Ok(Some(finding));
+            return Ok(finding);
         }
         let body = format!(
             include_str!("mark.sql"),
@@ -88,6 +99,6 @@ impl<D: Database, S> PostgresLocks<D, S> {
         if finding.is_loss && self.is_strict {
             self.report("lost_commits", LOST);
         }
-        Ok(None)
+        Ok(finding)
     }
 }

@@ -395,3 +395,9 @@ pub(crate) async fn a_saga_on_a_promoted_standby_compensates_nothing_blindly(
     assert_says(status.instance.unwrap().reason(), "may have lost commits");
     assert_eq!(sagas.abort("1", "the bank has no payment").await, Ok(()));
 }
+
+/// Each client adds its lease to the mark, and the last one loses against all others.
+pub(crate) async fn many_clients_that_start_together_all_get_their_locks(server: &mut TestServer) {
+    let config = &config(server);
+    join_all((0..32).map(async |it| token(store(config), &format!("job {it}")).await)).await;
+}

@@ -80,6 +80,7 @@ fn main() -> ExitCode {
         losses::a_crash_and_a_synchronous_standby_lose_nothing,
         losses::a_snapshot_repeats_no_token_and_its_loss_can_be_reported,
         losses::a_role_without_the_timeline_takes_locks,
+        losses::many_clients_that_start_together_all_get_their_locks,
         losses::xa_presumes_an_abort_only_on_a_synchronous_standby,
         losses::a_saga_on_a_promoted_standby_compensates_nothing_blindly,
         outbox::delivery::c7_a_message_that_commits_after_a_later_one_is_sent,
