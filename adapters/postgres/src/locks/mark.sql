@@ -5,7 +5,10 @@ BEGIN
     -- Two clients must not set the sequence at once. The key follows that of `schema.sql`.
     SET LOCAL lock_timeout = '1s';
     PERFORM pg_advisory_xact_lock(495958519653) WHERE {guard};
-    IF coalesce((SELECT value FROM {table} WHERE name = {key} FOR UPDATE), '') <> {stored} THEN
+    -- A client that has lost the race locks no row. It would flush its commit while the others wait,
+    -- and above READ COMMITTED, each further winner would fail it again.
+    PERFORM FROM {table} WHERE name = {key} AND value = {stored} FOR UPDATE;
+    IF coalesce((SELECT value FROM {table} WHERE name = {key}), '') <> {stored} THEN
         RETURN;
     END IF;
     now := {clock};

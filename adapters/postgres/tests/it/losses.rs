@@ -400,4 +400,11 @@ pub(crate) async fn a_saga_on_a_promoted_standby_compensates_nothing_blindly(
 pub(crate) async fn many_clients_that_start_together_all_get_their_locks(server: &mut TestServer) {
     let config = &config(server);
     join_all((0..32).map(async |it| token(store(config), &format!("job {it}")).await)).await;
+
+    let pool = &sqlx_pool(server, 32, "serializable").await;
+    let strict = || PostgresLocks::new(pool.clone());
+    let take = async |it| open(strict()).acquire(&format!("report {it}"), LONG).await;
+    for held in join_all((0..32).map(take)).await {
+        held.unwrap().release().await.unwrap();
+    }
 }

@@ -6,6 +6,7 @@ pub(crate) use std::sync::Arc;
 pub(crate) use std::time::Duration;
 
 pub(crate) use futures::{StreamExt as _, future::join_all};
+use sqlx::postgres::{PgConnectOptions, PgPool, PgPoolOptions};
 use synod_lock::backend::Backend;
 pub(crate) use synod_lock::{Fence, Locks, TokioClock};
 pub(crate) use synod_postgres::{
@@ -93,6 +94,16 @@ pub(crate) fn connector(server: &TestServer) -> Connector<NoTls> {
 
 pub(crate) fn connector_to(config: &Config) -> Connector<NoTls> {
     Connector::new(config.clone(), NoTls).timeout(LONG)
+}
+
+pub(crate) async fn sqlx_pool(server: &TestServer, connections: u32, isolation: &str) -> PgPool {
+    let options: PgConnectOptions = server.url().parse().unwrap();
+    let options = options.options([("default_transaction_isolation", isolation)]);
+    let pool = PgPoolOptions::new().max_connections(connections);
+    pool.acquire_timeout(LONG)
+        .connect_with(options)
+        .await
+        .unwrap()
 }
 
 pub(crate) fn store(config: &Config) -> PostgresLocks<Connector<NoTls>> {

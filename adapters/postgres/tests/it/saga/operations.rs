@@ -2,7 +2,6 @@
 
 use bytes::Bytes;
 use sqlx::PgPool;
-use sqlx::postgres::{PgConnectOptions, PgPoolOptions};
 use synod_commit::saga::barrier::Verdict;
 use synod_commit::saga::store::{NewSaga, SagaStore as _, State};
 use synod_commit::saga::{
@@ -156,16 +155,6 @@ pub(crate) async fn only_a_certain_commit_notifies(server: &mut TestServer) {
     db.run(FULL_QUEUE).await;
     let store = PostgresSagas::new(Arc::new(db));
     store.insert(&new_saga("s", "e")).await.unwrap();
-}
-
-async fn sqlx_pool(server: &TestServer, connections: u32, isolation: &str) -> PgPool {
-    let options: PgConnectOptions = server.url().parse().unwrap();
-    let options = options.options([("default_transaction_isolation", isolation)]);
-    let pool = PgPoolOptions::new().max_connections(connections);
-    pool.acquire_timeout(LONG)
-        .connect_with(options)
-        .await
-        .unwrap()
 }
 
 pub(crate) async fn a_runner_renews_and_listens_beside_a_full_pool(server: &mut TestServer) {
