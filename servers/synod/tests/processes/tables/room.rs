@@ -395,8 +395,8 @@ async fn a_node_that_has_stopped_for_room_starts_again_and_catches_up() {
     assert!(why.contains("no space") || why.contains("is full"), "{why}");
     _ = nodes.servers.pop().unwrap().shutdown().await;
 
-    // It leaves room for the leader's snapshot and its rows, but not for the old tables, too. What
-    // it has taken is no measure of that, because the node may have freed its snapshot meanwhile.
+    // It leaves room for the leader's snapshot and its rows, but not for the old tables, too. Its
+    // present size varies, because the node may have deleted a snapshot while the file grew.
     let room = 2 * TABLE_BYTES + 23 * MB / 10;
     other.set_len(30 * MB - room).unwrap();
     let (node, tables) = place(nodes.cluster.node(3), &root.join("2"), u64::MAX);
