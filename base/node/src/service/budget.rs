@@ -268,6 +268,11 @@ impl Budget {
         }
     }
 
+    /// Estimates the bytes that a whole snapshot needs beyond its `staged` ones.
+    pub(super) const fn rest_of_snapshot(&self, staged: u64) -> u64 {
+        (self.state_bytes + self.frozen).saturating_sub(staged) + FLOOR_BYTES
+    }
+
     /// Returns whether the file system has room for `bytes` of a snapshot. If not, the caller gives
     /// up the snapshot, of which `staged` bytes are written. The limit of the storage does not
     /// count, because only a snapshot leads back below it.

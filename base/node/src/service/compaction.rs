@@ -182,7 +182,9 @@ impl<L: ReplicatedLog> Service<'_, L> {
                 Pressure::Short => Shortage::Mild,
                 Pressure::Stalled(_) | Pressure::Full => Shortage::Severe,
             };
-            files.note_room(shortage, allowed_bytes);
+            let staged = self.snapshots.progress_of_whole();
+            let snapshot_bytes = staged.map_or(0, |it| self.budget.rest_of_snapshot(it));
+            files.note_room(shortage, allowed_bytes, snapshot_bytes);
         }
         let was_gone = self.repair.is_gone();
         self.review_damage();

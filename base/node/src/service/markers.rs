@@ -44,8 +44,9 @@ pub trait DatabaseFiles: Send + Sync {
     /// Returns whether work is under way that may free room.
     fn is_shrinking(&self) -> bool;
 
-    /// Takes note of how much the node needs room, and of the bytes that its limit allows the files.
-    fn note_room(&self, shortage: Shortage, allowed_bytes: Option<u64>);
+    /// Takes note of how much the node needs room, of the bytes that its limit allows the files, and
+    /// of those that the snapshot under way still needs on the disk.
+    fn note_room(&self, shortage: Shortage, allowed_bytes: Option<u64>, snapshot_bytes: u64);
 
     /// Begins to remove the values that the entries up to `through` have overwritten, and returns
     /// whether they are gone. The database must have these entries.

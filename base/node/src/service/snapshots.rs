@@ -196,6 +196,15 @@ impl Snapshots {
         }
     }
 
+    /// Returns the same for a whole snapshot, while it has chunks to write.
+    pub(super) fn progress_of_whole(&self) -> Option<u64> {
+        let Phase::Storing(storing) = &self.phase else {
+            return None;
+        };
+        let is_written = storing.has_all_chunks && storing.staged == storing.meta.size;
+        (!self.is_marker && !is_written).then_some(storing.staged)
+    }
+
     /// Returns whether a record is ready to be written.
     pub(super) const fn has_record(&self) -> bool {
         matches!(&self.phase, Phase::Storing(storing) if !storing.next.is_empty())

@@ -30,6 +30,8 @@ struct Compactor<'a> {
     overhead: u64,
     /// The time of the next attempt after one that has lacked room.
     retry: Option<Instant>,
+    /// The number of such attempts, since the last success, after which the next one seemed to fit.
+    misjudged: u64,
     /// The time since which commits wait for such an attempt.
     blocked: Option<Instant>,
     /// The last purge whose rewrite has ended, and the number of the files after it.
@@ -45,6 +47,7 @@ pub(super) fn run(upkeep: &Upkeep) -> Result<()> {
             tree: Arc::clone(&state.latest.files.tree),
             overhead: 0,
             retry: None,
+            misjudged: 0,
             blocked: None,
             purge: (state.purged, 0),
         };
@@ -65,9 +68,10 @@ impl Compactor<'_> {
         while !self.is_cancelled() {
             is_due |= std::mem::take(&mut self.upkeep.lock().wants_compaction);
             let has_ended_views = self.end_views()?;
-            let may_try = has_ended_views || self.retry.is_none_or(|it| it <= Instant::now());
-            if is_due && may_try {
-                is_shrinking.fetch_or(self.retry.is_none(), Relaxed);
+            let may_fit = self.may_fit();
+            let is_time = self.retry.is_some_and(|it| it <= Instant::now());
+            if is_due && (may_fit || has_ended_views || is_time) {
+                is_shrinking.fetch_or(may_fit, Relaxed);
                 is_due = self.try_to_compact()?;
             }
             let is_kept = self.release()?;
@@ -88,8 +92,10 @@ impl Compactor<'_> {
                 true => PAUSE,
                 false => Duration::MAX,
             };
+            let yields = self.yields();
             let state = self.upkeep.wait(pause, |it| it.wants_compaction);
-            is_shrinking.fetch_and(state.is_some_and(|it| it.wants_compaction), Relaxed);
+            let is_wanted = state.is_some_and(|it| it.wants_compaction);
+            is_shrinking.fetch_and(is_wanted || yields, Relaxed);
         }
         Ok(())
     }
@@ -98,13 +104,22 @@ impl Compactor<'_> {
         self.tree.progress.is_cancelled.load(Relaxed)
     }
 
-    /// Returns whether a flush or a compaction waits for room.
-    fn lacks_room(&self) -> bool {
-        self.retry.is_some() || self.upkeep.lock().flush_waits
+    /// Returns whether the next compaction is likely to find room. A follower delays entries only for
+    /// such a one. Otherwise they would take the room that has returned, and no later one would fit.
+    fn may_fit(&self) -> bool {
+        // Each misjudged attempt raises the estimate. Many show a limit such as a quota.
+        let estimate = || self.row_bytes() / 8 * (8 + self.misjudged) + self.overhead;
+        self.retry.is_none() || self.misjudged < 4 && self.upkeep.room.can_spare(estimate())
     }
 
+    /// Returns whether a compaction waits for the end of the node's snapshot.
+    fn yields(&self) -> bool {
+        self.retry.is_some() && self.upkeep.room.snapshot_bytes.load(Relaxed) > 0
+    }
+
+    /// Returns the node's shortage, or a severe one if a flush or a compaction waits for room.
     fn shortage(&self) -> Shortage {
-        match self.lacks_room() {
+        match self.retry.is_some() || self.upkeep.lock().flush_waits {
             true => Shortage::Severe,
             false => self.upkeep.lock().shortage,
         }
@@ -113,9 +128,10 @@ impl Compactor<'_> {
     /// Ends the oldest views if the node needs their room. Returns whether there were any. An export
     /// may be the snapshot that frees the log, so it ends only if the tables cannot go on.
     fn end_views(&self) -> Result<bool> {
-        Ok(self.shortage() == Shortage::Severe
-            && (self.upkeep.discard_replaced()?
-                || self.tree.end_oldest_views(self.lacks_room())?))
+        let is_stuck = !self.yields() && !self.may_fit() || self.upkeep.lock().flush_waits;
+        let is_needed = is_stuck || self.upkeep.lock().shortage == Shortage::Severe;
+        Ok(is_needed
+            && (self.upkeep.discard_replaced()? || self.tree.end_oldest_views(is_stuck)?))
     }
 
     /// Deletes the replaced files that no reader needs. Returns whether readers keep others.
@@ -140,7 +156,7 @@ impl Compactor<'_> {
         let began = Instant::now();
         let outcome = self.compact();
         let Err(why @ Fault::NoRoom(..)) = outcome else {
-            (self.retry, self.blocked) = (None, None);
+            (self.retry, self.misjudged, self.blocked) = (None, 0, None);
             return outcome;
         };
         let retry = Instant::now() + PAUSE + 4 * began.elapsed();
@@ -150,6 +166,7 @@ impl Compactor<'_> {
                 "the tables keep their old rows until the disk has room for a compaction"
             );
         }
+        self.misjudged += u64::from(self.may_fit());
         self.merge_runs()?;
         // At that number of runs, commits wait, and they must not do so without an end.
         let is_blocked = self.tree.runs() >= MOST_RUNS;
@@ -229,12 +246,15 @@ impl Compactor<'_> {
         }
     }
 
-    fn has_room_to_rewrite(&self) -> bool {
+    /// Returns the bytes of the rows that a rewrite writes.
+    fn row_bytes(&self) -> u64 {
         // Its flush must not wait for room, because only this thread frees any.
         let state = self.upkeep.lock();
-        let bytes = state.latest.totals.bytes + state.latest.active.bytes;
-        drop(state);
-        self.upkeep.room.can_spare(bytes)
+        state.latest.totals.bytes + state.latest.active.bytes
+    }
+
+    fn has_room_to_rewrite(&self) -> bool {
+        self.upkeep.room.can_spare(self.row_bytes())
     }
 
     /// Writes all rows into new files.
@@ -243,6 +263,8 @@ impl Compactor<'_> {
             let why = "a copy of the rows does not fit".into();
             return Err(Fault::NoRoom(why, ErrorKind::StorageFull));
         }
+        // The room may have returned since the attempt began.
+        (self.upkeep.room.is_shrinking).fetch_or(self.may_fit(), Relaxed);
         let state = self.upkeep.lock();
         let (live, removed_bytes) = (state.latest.totals.bytes, state.latest.removed_bytes);
         let purge = state.wants_purge;

@@ -24,6 +24,8 @@ pub(super) struct Room {
     pub(super) allowed_bytes: AtomicU64,
     /// The bytes of the flush under way, to which a compaction must yield.
     pub(super) flush_bytes: AtomicU64,
+    /// The bytes that the node's snapshot under way still needs. A compaction yields to it, too.
+    pub(super) snapshot_bytes: AtomicU64,
     /// Whether a compaction is under way that may free room, or has just done so.
     pub(super) is_shrinking: AtomicBool,
     /// The free bytes that a test pretends, or 0.
@@ -39,6 +41,7 @@ impl Room {
             file_bytes: AtomicU64::default(),
             allowed_bytes: u64::MAX.into(),
             flush_bytes: AtomicU64::default(),
+            snapshot_bytes: AtomicU64::default(),
             is_shrinking: AtomicBool::default(),
             #[cfg(test)]
             pretended: AtomicU64::default(),
@@ -64,11 +67,12 @@ impl Room {
         free.is_none_or(|free| free > bytes.saturating_add(STEP_BYTES))
     }
 
-    /// Returns whether a copy of rows may take so many bytes. It must leave room for the log and for
-    /// a flush. That room is less than the node's default margin, so a full leader can still compact.
+    /// Returns whether a copy of rows may take so many bytes. It must leave room for a flush, a
+    /// snapshot and the log. The log's is less than the default margin, so a full leader can compact.
     pub(super) fn can_spare(&self, bytes: u64) -> bool {
         let for_log = (self.file_bytes.load(Relaxed) / 16).clamp(1 << 20, 64 << 20);
-        self.has(bytes + for_log + self.flush_bytes.load(Relaxed))
+        let under_way = self.flush_bytes.load(Relaxed) + self.snapshot_bytes.load(Relaxed);
+        self.has(bytes + for_log + under_way)
     }
 
     /// Returns whether a restore may take so many bytes. Unlike a compaction, which is the only way

@@ -259,7 +259,8 @@ impl DatabaseFiles for ForNode {
         self.room.is_shrinking.load(Relaxed)
     }
 
-    fn note_room(&self, shortage: Shortage, allowed_bytes: Option<u64>) {
+    fn note_room(&self, shortage: Shortage, allowed_bytes: Option<u64>, snapshot_bytes: u64) {
+        self.room.snapshot_bytes.store(snapshot_bytes, Relaxed);
         (self.room.allowed_bytes).store(allowed_bytes.unwrap_or(u64::MAX), Relaxed);
         if std::mem::replace(&mut *lock(&self.shortage), shortage) != shortage
             && let Some(upkeep) = self.upkeep.upgrade()

@@ -78,6 +78,9 @@ pub(super) struct Progress {
     /// The number of compactions that will lack a file descriptor.
     #[cfg(test)]
     pub(super) shortages: AtomicU64,
+    /// Whether compactions meet a quota.
+    #[cfg(test)]
+    pub(super) has_quota: AtomicBool,
 }
 
 impl Tree {
@@ -402,6 +405,10 @@ impl CompactionFilter for Filter {
             .is_ok()
         {
             return Err(io::Error::from_raw_os_error(24).into());
+        }
+        #[cfg(test)]
+        if self.0.has_quota.load(Relaxed) {
+            return Err(io::Error::from(io::ErrorKind::QuotaExceeded).into());
         }
         let (key, value) = (item.key(), item.value()?);
         let bytes = (key.len() + value.len()) as u64;

@@ -64,6 +64,65 @@ fn rewrite(node: &Node, number: u64) {
     wait_until(|| files.purge(LogIndex(number)));
 }
 
+/// Waits until `holds` has held for the time of several attempts at a compaction.
+fn wait_until_steady(holds: impl Fn() -> bool) {
+    let holds_later = |_| {
+        thread::sleep(Duration::from_millis(50));
+        holds()
+    };
+    wait_until(|| (0..10).all(holds_later));
+}
+
+#[test]
+fn the_node_waits_for_a_compaction_whose_room_has_returned() {
+    let node = settled();
+    let (upkeep, files) = (&node.tables.store.upkeep, node.tables.store.for_node());
+    upkeep.room.pretended.store(1_000_000, Relaxed);
+    wait_until_steady(|| !files.purge(LogIndex(2)) && !files.is_shrinking());
+
+    // This keeps the next rewrite from ending.
+    let flushing = crate::runtime::lock(&upkeep.flushing);
+    upkeep.room.pretended.store(0, Relaxed);
+    wait_until(|| files.is_shrinking());
+    drop(flushing);
+    rewrite(&node, 2);
+}
+
+#[test]
+fn the_node_does_not_wait_for_compactions_that_keep_meeting_a_quota() {
+    let node = settled();
+    let (store, files) = (&node.tables.store, node.tables.store.for_node());
+    let tree = store.freeze().files.tree;
+    tree.progress.has_quota.store(true, Relaxed);
+    wait_until_steady(|| !files.purge(LogIndex(2)) && !files.is_shrinking());
+    tree.progress.has_quota.store(false, Relaxed);
+    rewrite(&node, 2);
+}
+
+#[test]
+fn a_compaction_waits_for_the_snapshot_under_way_and_ends_no_export_for_it() {
+    let node = settled();
+    let store = node.tables.store.clone();
+    let (files, export) = (store.for_node(), node.tables.snapshot().unwrap());
+    // After this rewrite, the export keeps replaced files.
+    let number = || store.freeze().files.number();
+    let before = number();
+    files.purge(LogIndex(2));
+    wait_until(|| number() > before);
+
+    // This is enough for one copy of the rows.
+    store.upkeep.room.pretended.store(2_500_000, Relaxed);
+    files.note_room(Shortage::None, None, 800_000);
+    let before = number();
+    files.purge(LogIndex(3));
+    wait_until_steady(|| files.is_shrinking());
+    assert_eq!(number(), before);
+    files.note_room(Shortage::None, None, 0);
+    wait_until(|| number() > before);
+    export(&mut Vec::new()).unwrap();
+    rewrite(&node, 3);
+}
+
 #[test]
 fn flushes_do_not_pile_up_behind_a_compaction_that_does_not_fit() {
     let mut node = settled();
@@ -89,7 +148,7 @@ fn a_slow_backup_ends_only_when_the_tables_need_its_room() {
     node.commit([Step::Insert(0, 1)]);
     store.sync().unwrap();
     let view = View::new(store.lend(), Load::TABLES);
-    files.note_room(Shortage::Severe, None);
+    files.note_room(Shortage::Severe, None, 0);
     files.purge(LogIndex(2));
     wait_until(|| ROWS.get(&view, &1).is_err());
     assert!(!tree.end_oldest_views(false).unwrap());
@@ -131,7 +190,7 @@ fn a_restore_keeps_the_limit_of_the_node() {
     const LIMIT: u64 = 1_400_000;
     let (mut node, mut snapshot) = (settled(), Vec::new());
     node.tables.snapshot().unwrap()(&mut snapshot).unwrap();
-    (node.tables.store.for_node()).note_room(Shortage::None, Some(LIMIT));
+    (node.tables.store.for_node()).note_room(Shortage::None, Some(LIMIT), 0);
     node.tables.restore(&mut &snapshot[..]).unwrap();
     assert!(size(node.directory.path()) < LIMIT);
     node.tables.commit(&[]).unwrap();
