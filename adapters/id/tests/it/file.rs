@@ -6,12 +6,13 @@ use synod_id::{FileStore, Layout, MemoryStore, Segments, TokioClock, Worker};
 use synod_testkit::recording::unpack;
 use tempfile::tempdir;
 
-use crate::support::{Wall, check_store, real_time, small};
+use crate::support::{Wall, assert_fails, check_store, real_time, small};
 
 crate::tests! { real_time:
     the_stores_write_conditionally,
     a_restart_with_a_slow_clock_repeats_nothing,
     a_released_file_repeats_nothing,
+    the_loss_of_a_released_file_is_noticed,
     the_processes_of_a_machine_take_only_its_numbers,
     a_range_must_fit_into_the_layout,
 }
@@ -81,6 +82,17 @@ async fn a_released_file_repeats_nothing() {
     continue_file(include_str!("../released/33df8490/file.txt")).await;
     continue_file(include_str!("../released/9d79b000/file.txt")).await;
     continue_file(include_str!("../released/92fbec9e/file.txt")).await;
+    continue_file(include_str!("../released/0d6dc23b/file.txt")).await;
+}
+
+async fn the_loss_of_a_released_file_is_noticed() {
+    let directory = tempdir().unwrap();
+    let recording = include_str!("../released/0d6dc23b/file.txt");
+    unpack(recording, "ids", directory.path());
+    fs::remove_file(directory.path().join("synod-ids")).unwrap();
+    let segments = Segments::new(FileStore::open(&directory).unwrap(), TokioClock::new());
+    let started = segments.start_at("tickets", 1).await;
+    assert_fails(started, "had records and is gone");
 }
 
 async fn continue_file(recording: &str) {

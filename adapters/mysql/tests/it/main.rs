@@ -96,6 +96,7 @@ fn both(servers: &Arc<Servers>) -> Vec<Trial> {
         tables::records::an_inbox_records_each_id_once,
         tables::records::a_barrier_follows_its_rule,
         tables::records::a_barrier_sees_calls_after_its_snapshot,
+        tables::released::the_tables_of_0d6dc23b_are_continued,
         tables::setups::unusual_settings_change_nothing,
         tables::setups::a_relay_needs_few_rights_and_outlasts_a_read_only_server,
         tables::setups::the_right_to_ignore_read_only_keeps_no_relay_on_a_former_primary,

@@ -18,8 +18,8 @@ use crate::procedure::{acquire, lock_server};
 use crate::support::*;
 use crate::upgrade::Old;
 
-const BRIEF: Duration = Duration::from_millis(200);
-const WAITS: &str = "a possible holder from before the restore";
+pub(crate) const BRIEF: Duration = Duration::from_millis(200);
+pub(crate) const WAITS: &str = "a possible holder from before the restore";
 
 /// A running standby.
 struct Standby {
@@ -93,15 +93,15 @@ impl Drop for Standby {
     }
 }
 
-/// Returns the first ticket of a new process.
-async fn ticket(config: &Config) -> u64 {
+/// Returns the first id that a new process gets from a counter.
+pub(crate) async fn first_id(config: &Config, counter: &str) -> u64 {
     let segments = Segments::new(store(config), TokioClock::new());
-    let (tickets, _) = segments.take("tickets").await.unwrap();
-    tickets.next().unwrap().into()
+    let (ids, _) = segments.take(counter).await.unwrap();
+    ids.next().unwrap().into()
 }
 
 /// Waits for a brief lease, and returns its token. A client would refuse one that arrives late.
-async fn token(store: impl Backend, name: &str) -> Token {
+pub(crate) async fn token(store: impl Backend, name: &str) -> Token {
     static OWNERS: AtomicU64 = AtomicU64::new(1);
     let request = acquire(name, OWNERS.fetch_add(1, Relaxed), BRIEF);
     let server = lock_server(store);
@@ -134,7 +134,7 @@ impl Lost {
     async fn work(config: &Config) -> Self {
         let locks = open(store(config));
         Self {
-            ticket: ticket(config).await,
+            ticket: first_id(config, "tickets").await,
             tokens: [
                 token(store(config), "rows").await,
                 token(Old(store(config)), "record").await,
@@ -152,7 +152,7 @@ impl Lost {
         assert!(token(store(config), "rows").await > self.tokens[0]);
         assert!(token(Old(store(config)), "record").await > self.tokens[1]);
         assert_fails(locks.try_acquire("report", BRIEF).await, WAITS);
-        assert!(ticket(config).await > self.ticket + 1_000_000);
+        assert!(first_id(config, "tickets").await > self.ticket + 1_000_000);
         assert_ne!(capture.count("lost_commits"), 0);
 
         let seats = Seats::new(store(config), TokioClock::new()).worker(Worker(1));
@@ -247,7 +247,7 @@ pub(crate) async fn a_crash_and_a_synchronous_standby_lose_nothing(server: &mut 
         let locks = open(store(&config));
         let held = locks.try_acquire("report", LONG).await.unwrap();
         held.release().await.unwrap();
-        assert_eq!(ticket(&config).await, first_ticket);
+        assert_eq!(first_id(&config, "tickets").await, first_ticket);
     };
     server.kill().unwrap();
     server.restart(&[]).unwrap();

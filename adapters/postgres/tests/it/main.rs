@@ -134,6 +134,8 @@ fn main() -> ExitCode {
         released::the_tables_of_33df8490_are_continued,
         released::the_tables_of_9d79b000_are_continued,
         released::the_tables_of_92fbec9e_are_continued,
+        released::the_tables_of_0d6dc23b_are_continued,
+        released::a_restore_of_0d6dc23b_counts_as_a_loss,
         saga::c6_transfers_end_all_or_nothing_through_kills,
         saga::the_store_agrees_with_the_store_in_memory,
         saga::a_start_commits_with_its_transaction,

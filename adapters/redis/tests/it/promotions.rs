@@ -111,7 +111,7 @@ impl Connection for Named {
     }
 }
 
-fn named(redis: &Redis) -> Direct {
+pub(crate) fn named(redis: &Redis) -> Direct {
     let connection = Named(Reconnecting::new(redis.client()));
     let settings = LockSettings::default().max_ttl(LONG);
     Direct::of(RedisLocks::new(connection).with(settings).unwrap())

@@ -8,11 +8,15 @@ use synod_limit::{self as limit, Quota, Refused};
 use synod_lock::Token;
 use synod_lock::protocol::{Operation, Outcome};
 use synod_redis::LockSettings;
+use synod_testkit::process::Signal;
 use synod_testkit::recorded;
 
 use crate::limits::{in_virtual_time, limiter};
 use crate::process::Redis;
-use crate::support::{Direct, LONG, backend, end_quarantine, owner, release, strict};
+use crate::promotions::named;
+use crate::support::{
+    Direct, LONG, assert_says, backend, deploy, end_quarantine, open, owner, release, strict, urls,
+};
 
 const PERIOD: Duration = Duration::from_hours(100 * 24);
 
@@ -40,6 +44,7 @@ pub(crate) async fn a_holder_keeps_its_lock_and_tokens_grow() {
     locks("33df8490", Token(7_258_118_400_524_510)).await;
     locks("9d79b000", Token(7_258_118_400_502_220)).await;
     locks("92fbec9e", Token(7_258_118_402_539_253)).await;
+    locks("0d6dc23b", Token(7_258_118_400_334_776)).await;
 }
 
 async fn locks(commit: &str, token: Token) {
@@ -58,6 +63,7 @@ pub(crate) async fn a_holder_keeps_a_key_that_it_shares_with_other_libraries() {
     shared_key("33df8490", Token(7_258_118_400_482_805)).await;
     shared_key("9d79b000", Token(7_258_118_400_492_252)).await;
     shared_key("92fbec9e", Token(7_258_118_402_503_063)).await;
+    shared_key("0d6dc23b", Token(7_258_118_400_125_401)).await;
 }
 
 async fn shared_key(release: &str, token: Token) {
@@ -86,7 +92,7 @@ pub(crate) async fn a_primary_misses_the_replica_that_it_has_had() {
     end_quarantine(&redis.url()).await;
 
     // These counts have the mark "stopped", which also binds a client with the default settings.
-    for release in ["845aac3e", "33df8490", "9d79b000", "92fbec9e"] {
+    for release in ["845aac3e", "33df8490", "9d79b000", "92fbec9e", "0d6dc23b"] {
         let redis = restore_replicas(release).await;
         Direct::new(&redis.url()).refuses(refusal).await;
     }
@@ -102,6 +108,28 @@ async fn restore_replicas(release: &str) -> Redis {
     let count = count.replace(&recorded, &present);
     redis.run_with("HSET synod:server replicas", count.as_bytes());
     redis
+}
+
+/// The keys are those of a primary with a replica, so their new server counts as promoted.
+pub(crate) async fn a_server_knows_the_address_of_its_former_primary() {
+    let redis = restore("0d6dc23b").await;
+    let other = Direct::new(&redis.url());
+    other.refuses("was promoted by hand").await;
+    named(&redis).refuses("stays in quarantine").await;
+}
+
+pub(crate) async fn a_longer_list_needs_the_server_of_a_shorter_one() {
+    let [second, third] = deploy().await;
+    let servers = [restore("0d6dc23b").await, second, third];
+    end_quarantine(&servers[0].url()).await;
+    let locks = open(backend(&urls(&servers), LONG));
+    // The other two servers are a majority, and grant the lock.
+    assert_says(locks.try_acquire("job", LONG).await, "released");
+    drop(locks.try_acquire("order:1", LONG).await.unwrap());
+
+    // The client has used a name of the shorter list, so it needs that server for all its locks.
+    servers[0].signal(Signal::KILL);
+    assert!(locks.try_acquire("order:2", LONG).await.is_err());
 }
 
 /// Returns a clock a minute after the recording, because usage ends with time.
@@ -122,6 +150,7 @@ pub(crate) async fn limiters_keep_their_usage() {
     limits("33df8490").await;
     limits("9d79b000").await;
     limits("92fbec9e").await;
+    limits("0d6dc23b").await;
 }
 
 async fn limits(release: &str) {
@@ -145,20 +174,29 @@ pub(crate) async fn a_raised_bucket_keeps_its_mark() {
     for release in [
         "d84831b1", "bb99846e", "845aac3e", "33df8490", "9d79b000", "92fbec9e",
     ] {
-        let redis = restore(release).await;
-        let store = in_virtual_time(&redis, &clock_for(&redis), ("", ""));
-        let limiter = limiter(store, Quota::token_bucket(1000, PERIOD), Outage::Refuse);
-
         // Without the mark, the limiter would trust the lower count, and leave almost all units.
-        let allowance = limiter.apply("bob", limit::Operation::Take(1)).await;
-        assert_eq!(allowance.unwrap().remaining, 489);
+        assert_eq!(raised_bucket(release).await, 489);
     }
+}
+
+pub(crate) async fn a_raised_bucket_keeps_its_count() {
+    assert_eq!(raised_bucket("0d6dc23b").await, 989);
+}
+
+/// Takes one unit, and returns the rest.
+async fn raised_bucket(release: &str) -> u32 {
+    let redis = restore(release).await;
+    let store = in_virtual_time(&redis, &clock_for(&redis), ("", ""));
+    let limiter = limiter(store, Quota::token_bucket(1000, PERIOD), Outage::Refuse);
+    let allowance = limiter.apply("bob", limit::Operation::Take(1)).await;
+    allowance.unwrap().remaining
 }
 
 pub(crate) async fn a_charged_bucket_keeps_its_debt() {
     charged_bucket("33df8490").await;
     charged_bucket("9d79b000").await;
     charged_bucket("92fbec9e").await;
+    charged_bucket("0d6dc23b").await;
 }
 
 async fn charged_bucket(release: &str) {
@@ -180,6 +218,7 @@ pub(crate) async fn a_bucket_remembers_a_step_of_the_clock() {
     stepped_bucket("33df8490").await;
     stepped_bucket("9d79b000").await;
     stepped_bucket("92fbec9e").await;
+    stepped_bucket("0d6dc23b").await;
 }
 
 async fn stepped_bucket(release: &str) {

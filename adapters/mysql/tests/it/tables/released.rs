@@ -39,12 +39,40 @@ pub(crate) async fn the_tables_of_92fbec9e_are_continued(stock: &mut Stock) {
     continue_tables(stock, "92fbec9e", dead_letter, 0x1785_d660_74d3_7389).await;
 }
 
+pub(crate) async fn the_tables_of_0d6dc23b_are_continued(stock: &mut Stock) {
+    let (dead_letter, counter) = stock.mysql_or(
+        (
+            0x560b_42ba_b8cd_a7cc_e7b9_e71c_58e6_be8e,
+            0x2440_bab5_439e_3094,
+        ),
+        (
+            0xc03b_57e6_ac6a_de5f_30dc_15fd_20ce_2fc8,
+            0x3c82_7277_64af_fa0b,
+        ),
+    );
+    continue_tables(stock, "0d6dc23b", dead_letter, counter).await;
+    subscriptions(stock).await;
+    // The producers of both releases must lock the same row for a key.
+    assert_eq!(stock.count("synod_outbox_locks").await, 3);
+}
+
 async fn continue_tables(stock: &mut Stock, release: &str, dead_letter: u128, counter: u128) {
-    stock.run(&recorded!(release, "database.sql")).await;
+    let file = stock.mysql_or("mysql.sql", "database.sql");
+    stock.run(&recorded!(release, file)).await;
     let tables = Tables::create(stock, DEFAULTS).await;
     outbox(&tables, dead_letter).await;
     inbox_and_barrier(&tables).await;
     receipts(stock, counter).await;
+}
+
+async fn subscriptions(stock: &Stock) {
+    let mut orders = Tables::open(&stock.server.url(), DEFAULTS);
+    orders.outbox = orders.outbox.topic("orders").unwrap();
+    orders.store = orders.outbox.store(orders.pool.clone());
+    orders.add("a", "new").await;
+    assert_eq!(orders.drain().await, ["new"]);
+    let audit = orders.store.status().await.unwrap().remove(0);
+    assert_eq!((&*audit.subscription, audit.backlog), ("audit", 2));
 }
 
 async fn outbox(tables: &Tables, dead_letter: u128) {

@@ -10,7 +10,7 @@ fn insert(key: &str, payload: &str) -> String {
 }
 
 /// The transaction that adds first commits last. A lock on a key would never let the other one end.
-async fn overtake(server: &TestServer, store: &Store, settings: &str) {
+pub(crate) async fn overtake(server: &TestServer, store: &Store, settings: &str) {
     let (mut slow, mut fast) = (connect(server).await, connect(server).await);
     slow.run(settings).await;
     fast.run(settings).await;
