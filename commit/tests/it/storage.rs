@@ -17,13 +17,14 @@ use synod_testkit::texts::{assert_debug, assert_fails};
 use tempfile::TempDir;
 
 /// The directories that releases have written. Each recording says what they contain.
-const RELEASED: [&str; 6] = [
+const RELEASED: [&str; 7] = [
     include_str!("../released/4cfb0ae/storages.txt"),
     include_str!("../released/bb99846e/storages.txt"),
     include_str!("../released/845aac3e/storages.txt"),
     include_str!("../released/33df8490/storages.txt"),
     include_str!("../released/9d79b000/storages.txt"),
     include_str!("../released/92fbec9e/storages.txt"),
+    include_str!("../released/0d6dc23b/storages.txt"),
 ];
 
 fn wal(directory: &TempDir) -> Wal {

@@ -8,7 +8,7 @@ use tokio::time::sleep;
 use super::recovery::half_committed;
 use super::site::{Fault, Process, RECOVERY, SECOND, Server, Site, assert_rolled_back};
 
-fn set_history(server: &Server, id: u64, is_synchronous: bool) {
+pub(super) fn set_history(server: &Server, id: u64, is_synchronous: bool) {
     server.state().history = Some(History {
         id,
         is_replicated: is_synchronous,
