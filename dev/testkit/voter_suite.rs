@@ -5,9 +5,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use synod_core::machine::{Envelope, Rng};
-use synod_core::{Machine, NodeId};
-use synod_sim::Journal;
+use synod_core::{Decode, Machine, NodeId};
+use synod_sim::{Disk as _, Journal};
 use synod_testkit::cluster::{Cluster, Event, Message, Polling, Protocol, Record, n};
+use synod_testkit::recorded;
+use synod_testkit::recording::{lines, parse_words};
 
 pub(crate) const VOTERS: [NodeId; 3] = [n(1), n(2), n(3)];
 pub(crate) const FIRST: &str = "first";
@@ -24,6 +26,9 @@ pub(crate) struct Settings {
 }
 
 pub(crate) trait Voters: Protocol<Disk = Journal<Record<Self>>> + From<Settings> {
+    /// The name of the file with the disks that a release has written.
+    const RECORDING: &str;
+
     /// Returns the command that offers a value, which wins only if the cluster has none.
     fn offer(value: &'static str) -> <Self::Machine as Machine>::Command;
 
@@ -309,6 +314,46 @@ pub(crate) fn a_peer_without_markers_is_a_founder<V: Voters>() {
     assert_first(&mut cluster, 2, "second");
 }
 
+/// Starts nodes on the disks with these names. The recording says what they contain.
+fn released<V: Voters>(disks: &[(u64, &str)]) -> Cluster<V>
+where
+    Record<V>: Decode + PartialEq,
+{
+    let recording = recorded!("0d6dc23b", V::RECORDING);
+    let mut cluster = Cluster::empty(V::from(Settings::default()), Polling::EachInput);
+    for (id, name) in disks {
+        let mut bytes = parse_words(lines(&recording, &format!("disk {name} "))[0]);
+        let mut disk = Journal::default();
+        while !bytes.is_empty() {
+            disk.apply(Decode::decode(&mut bytes).unwrap()).unwrap();
+        }
+        cluster.start(*id, disk);
+    }
+    cluster.run(PAUSE);
+    cluster
+}
+
+pub(crate) fn released_disks_keep_their_value_and_their_markers<V: Voters>()
+where
+    Record<V>: Decode + PartialEq,
+{
+    let mut cluster = released::<V>(&[(1, "founder-1"), (2, "founder-2")]);
+    assert_eq!(offer(&mut cluster, 1, FIRST), None, "the founders wait");
+    run_only(&mut cluster, &[1, 2, 3]);
+    assert_first(&mut cluster, 1, FIRST);
+
+    let mut cluster = released::<V>(&[(2, "voter-2"), (3, "voter-3")]);
+    assert_first(&mut cluster, 3, "second");
+    assert_eq!(withdrawn(&cluster), [0; 0]);
+
+    let cluster = released::<V>(&[(1, "voter-1"), (2, "copy")]);
+    assert_eq!(withdrawn(&cluster), [2]);
+
+    // Node 3 cannot recognise the copy, which must remember what it is.
+    let mut cluster = released::<V>(&[(2, "known-copy"), (3, "voter-3")]);
+    assert_eq!(offer(&mut cluster, 3, "second"), None);
+}
+
 pub(crate) fn no_seed_loses_the_value_and_the_planted_bug_does<V: Voters>() {
     let mut refused = 0;
     for seed in 0..100 {
@@ -378,6 +423,7 @@ macro_rules! tests {
             a_crash_before_a_marker_is_durable_makes_no_copy
             storages_without_markers_serve_with_a_voter_down
             a_peer_without_markers_is_a_founder
+            released_disks_keep_their_value_and_their_markers
             no_seed_loses_the_value_and_the_planted_bug_does
         }
     };

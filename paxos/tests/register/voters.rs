@@ -59,6 +59,8 @@ impl Protocol for Three {
 }
 
 impl Voters for Three {
+    const RECORDING: &str = "caspaxos.txt";
+
     fn offer(value: &'static str) -> Command {
         let (key, change) = ("k".into(), write(value, Condition::Absent));
         Command::Change { key, change }

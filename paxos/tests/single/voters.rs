@@ -53,6 +53,8 @@ impl Protocol for Three {
 }
 
 impl Voters for Three {
+    const RECORDING: &str = "decree.txt";
+
     fn offer(value: &'static str) -> Command {
         Command::Propose(Value::new(value.len() as u64, 1, value.into()))
     }

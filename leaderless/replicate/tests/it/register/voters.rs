@@ -16,6 +16,8 @@ impl From<suite::Settings> for Settings {
 }
 
 impl Voters for Settings {
+    const RECORDING: &str = "abd.txt";
+
     /// A register has no conditional write, so later clients only read.
     fn offer(value: &'static str) -> Command {
         if value == FIRST { write(value) } else { read() }
