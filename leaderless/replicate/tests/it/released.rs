@@ -11,15 +11,15 @@ use synod_node::wal::{Wal, WalConfig};
 use synod_node::{Driver, Environment, Limits};
 use synod_quorum::ReadWriteQuorums;
 use synod_replicate::register::{Abd, Config, Record, Registers};
-use synod_replicate::{Copies, Server, ServerError};
+use synod_replicate::{Copies, Layout, Members, Server, ServerError};
 use synod_testkit::recorded;
 use synod_testkit::recording::unpack;
 use tempfile::TempDir;
 
-use crate::server::{LIMIT, join};
+use crate::server::{LIMIT, join, until};
 
-const RELEASES: [&str; 6] = [
-    "d84831b1", "bb99846e", "845aac3e", "33df8490", "9d79b000", "92fbec9e",
+const RELEASES: [&str; 7] = [
+    "d84831b1", "bb99846e", "845aac3e", "33df8490", "9d79b000", "92fbec9e", "0d6dc23b",
 ];
 
 fn directories(release: &str, name: &str) -> TempDir {
@@ -85,6 +85,77 @@ async fn older_copy(root: TempDir) {
     a.ready(LIMIT).await.unwrap();
     let copy = b.ready(Duration::from_millis(500)).await;
     assert!(matches!(copy, Err(ServerError::Waiting(..))), "{copy:?}");
+}
+
+/// Starts servers of `members.txt` with the list of "a", "b" and "c". Its addresses are silent, so
+/// each server has only its own disk.
+async fn apart(kind: &str, names: &[&str]) -> (Vec<Server>, TempDir, [TcpListener; 3]) {
+    let root = TempDir::new().unwrap();
+    unpack(&recorded!("0d6dc23b", "members.txt"), kind, root.path());
+    let listeners = [(); 3].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
+    let [a, b, c] = listeners.each_ref().map(|it| it.local_addr().unwrap());
+    let mut servers = Vec::new();
+    for name in names {
+        let node = Server::builder(kind, name)
+            .members(format!("a={a}, b={b}, c={c}").parse().unwrap())
+            .listen("127.0.0.1:0")
+            .copies(Copies::majority(1).unwrap())
+            .configure(|config| config.timeout(LIMIT));
+        servers.push(node.start(root.path().join(name)).await.unwrap());
+    }
+    (servers, root, listeners)
+}
+
+fn layout(names: &[&str]) -> Layout {
+    Layout::new(names.iter().map(|name| Members::id(name))).unwrap()
+}
+
+async fn continue_keys(writer: &Server, reader: &Server) {
+    for key in ["1", "2", "3", "4"] {
+        let found = writer.values().read(key).await.unwrap();
+        assert_eq!(found.values(), [key]);
+        writer
+            .values()
+            .write(key, "new", found.seen())
+            .await
+            .unwrap();
+        assert_eq!(reader.values().read(key).await.unwrap().values(), ["new"]);
+    }
+}
+
+#[tokio::test]
+async fn the_stored_members_outrank_an_old_command_line() {
+    let (servers, _root, _silent) = apart("changed", &["a", "b"]).await;
+    for server in &servers {
+        let status = server.values().status().await.unwrap();
+        assert_eq!((status.list, status.is_asking), (3, false));
+        assert_eq!(
+            status.layout.unwrap().members(),
+            layout(&["a", "b"]).members()
+        );
+    }
+    join(&[("a", &servers[0]), ("b", &servers[1])]).await;
+    continue_keys(&servers[0], &servers[1]).await;
+}
+
+#[tokio::test]
+async fn a_change_of_the_members_is_completed() {
+    let (servers, _root, _silent) = apart("moving", &["a", "b", "c"]).await;
+    let [a, b, c] = &servers[..] else {
+        unreachable!()
+    };
+    for server in [a, b] {
+        let status = server.values().status().await.unwrap();
+        assert_eq!(status.list, 2);
+        assert_eq!(
+            status.moving_from.unwrap().members(),
+            layout(&["a", "b"]).members()
+        );
+    }
+    join(&[("a", a), ("b", b), ("c", c)]).await;
+    until(async || c.values().status().await.unwrap().list == 3).await;
+    assert_ne!(c.values().status().await.unwrap().keys, 0);
+    continue_keys(c, a).await;
 }
 
 #[tokio::test]
