@@ -83,7 +83,7 @@ BEGIN
         END IF;
         leases := leases || (lock_name, owner, cardinality(leases), label, mode, state, detail,
             {table_number}(rest, 1, 8), {table_number}(rest, 9, 8), {table_number}(rest, 17, 8),
-            get_byte(rest, 32) = 1, true)::{table_leases};
+            get_byte(rest, 32) = 1, false)::{table_leases};
         rest := substr(rest, 34);
     END LOOP;
     RETURN CASE WHEN substr(record, 1, 5) = {table_record}(cardinality(leases), '') THEN leases END;

@@ -22,7 +22,7 @@ CREATE TABLE IF NOT EXISTS {table_leases} (
     expires bigint,
     length bigint,
     is_woken boolean DEFAULT false,
-    is_imported boolean DEFAULT false,
+    is_imported boolean DEFAULT false, -- Only for the routines of 0.2.0, which its `create` installs.
     PRIMARY KEY (owner, name),
     UNIQUE (name, state, place) -- This index finds the holders, and both ends of a queue.
 ) WITH (fillfactor = 50);

@@ -178,8 +178,7 @@ BEGIN
         outcome := E'\\x04'; -- NotHeld
     END CASE;
 
-    -- 5. Hand the lock to a recent waiter, unless it asks for a read lease (mode 3). The client of
-    -- an imported lease may be too old to parse a token.
+    -- 5. Hand the lock to a recent waiter, unless it asks for a read lease (mode 3).
     IF operation <> 'acquire' OR successor = caller THEN
         successor := CASE WHEN live.has_waiters THEN {table_next}(lock_name, floor) END;
     END IF;
@@ -191,8 +190,7 @@ BEGIN
             AND now - since <= max_handover_age AND length <> max_waiter_ttl AND mode <> E'\\x03'
         RETURNING * INTO other;
         IF FOUND THEN
-            PERFORM {table_notify}(successor,
-                CASE WHEN tells_token AND NOT other.is_imported THEN {table_number}(other.detail, 1, 8) END);
+            PERFORM {table_notify}(successor, CASE WHEN tells_token THEN {table_number}(other.detail, 1, 8) END);
             -- An exclusive holder (mode 1) admits no further waiter.
             successor := CASE WHEN other.mode <> E'\\x01' THEN {table_next}(lock_name, floor) END;
         END IF;

@@ -36,9 +36,9 @@ const OWN_CLOCK: &str = "
 const EMPTY: &str = "DELETE FROM synod_locks WHERE name <> decode('ff', 'hex');
     TRUNCATE synod_locks_leases";
 
-/// Returns the routines that `create` of 0.1.1 installs over the present ones.
-pub(crate) fn released_rules() -> String {
-    let dump = recorded!("d84831b1", "database.sql");
+/// Returns the routines that `create` of a release installs.
+pub(crate) fn released_rules(release: &str) -> String {
+    let dump = recorded!(release, "database.sql");
     let routine = |name| {
         let rest = &dump[dump.find(name).unwrap()..];
         format!(
@@ -88,8 +88,6 @@ struct Pair {
     reference: BTreeMap<Arc<str>, LockState>,
     now: Instant,
     next_token: u64,
-    /// The leases that have been in a record. Their hand-overs have no token.
-    imported: BTreeSet<(Arc<str>, Owner)>,
 }
 
 impl Pair {
@@ -108,7 +106,6 @@ impl Pair {
             reference: BTreeMap::new(),
             now: Instant::START,
             next_token: 0,
-            imported: BTreeSet::new(),
         }
     }
 
@@ -118,21 +115,25 @@ impl Pair {
             self.set_clock().await;
             if self.rng.below(16) == 0 {
                 self.export().await?;
-                continue;
+            } else {
+                self.batch().await?;
             }
-            let requests = Vec::from_iter((0..self.rng.within(1, 8)).map(|_| self.request()));
-            let outcomes = self.server.execute_many(&requests).await;
-            let mut results = Vec::from_iter(requests.iter().zip(outcomes));
-            results.sort_by_key(|(request, _)| &request.name);
-            let mut expected = BTreeSet::new();
-            for (request, outcome) in results {
-                let (decided, notices) = self.decide(request);
-                agree(request, outcome, Ok(decided))?;
-                expected.extend(notices.iter().map(|notice| (notice.owner, notice.granted)));
-            }
-            agree(&requests, self.received().await, expected)?;
         }
         Ok(())
+    }
+
+    async fn batch(&mut self) -> Result<(), String> {
+        let requests = Vec::from_iter((0..self.rng.within(1, 8)).map(|_| self.request()));
+        let outcomes = self.server.execute_many(&requests).await;
+        let mut results = Vec::from_iter(requests.iter().zip(outcomes));
+        results.sort_by_key(|(request, _)| &request.name);
+        let mut expected = BTreeSet::new();
+        for (request, outcome) in results {
+            let (decided, notices) = self.decide(request);
+            agree(request, outcome, Ok(decided))?;
+            expected.extend(notices.iter().map(|notice| (notice.owner, notice.granted)));
+        }
+        agree(&requests, self.received().await, expected)
     }
 
     /// Mostly advances the clock, and rarely sets it back.
@@ -197,23 +198,10 @@ impl Pair {
 
     fn decide(&mut self, request: &Request) -> (Outcome, Vec<Notice>) {
         let state = self.reference.entry(request.name.clone()).or_default();
-        let key = |owner| (request.name.clone(), owner);
-        if !state
-            .inspect(self.now)
-            .iter()
-            .any(|lease| lease.owner == request.owner)
-        {
-            self.imported.remove(&key(request.owner));
-        }
-        let (outcome, mut notices) = state.decide(self.now, self.next_token, request);
+        let (outcome, notices) = state.decide(self.now, self.next_token, request);
         let hands_over = notices.iter().any(|notice| notice.granted.is_some());
         if hands_over || outcome == Outcome::Granted(Token(self.next_token)) {
             self.next_token += 1;
-        }
-        for notice in &mut notices {
-            notice
-                .granted
-                .take_if(|_| self.imported.contains(&key(notice.owner)));
         }
         (outcome, notices)
     }
@@ -231,9 +219,6 @@ impl Pair {
             .entry("a".into())
             .or_default()
             .inspect(self.now);
-        let all = self.reference["a"].inspect(Instant::START);
-        self.imported
-            .extend(all.iter().map(|lease| ("a".into(), lease.owner)));
         let end_grace = "DELETE FROM synod_locks_leases WHERE owner = ''";
         self.db.run(end_grace).await;
         agree("an export", leases, Ok(expected))
@@ -261,14 +246,17 @@ fn agree<T: Debug + PartialEq>(step: impl Debug, found: T, expected: T) -> Resul
 
 pub(crate) async fn the_procedure_agrees_with_the_reference(server: &mut TestServer) {
     let present = LockTables::default().schema() + OWN_CLOCK;
-    let releases = [(present, 50), (released_rules(), 4)];
     for seed in seeds::fresh(1) {
         let mut pair = Pair::start(server, seed).await;
-        for (rules, batches) in releases.iter().cycle().take(9) {
-            pair.db.run(rules).await;
-            let result = pair.run(*batches).await;
-            result.unwrap_or_else(|difference| panic!("seed {seed}: {difference}"));
+        let fail = |difference| panic!("seed {seed}: {difference}");
+        // The rows of 0.1.1 have no floor.
+        pair.db.run(&released_rules("d84831b1")).await;
+        for _ in 0..16 {
+            pair.set_clock().await;
+            pair.batch().await.unwrap_or_else(fail);
         }
+        pair.db.run(&present).await;
+        pair.run(250).await.unwrap_or_else(fail);
     }
 }
 

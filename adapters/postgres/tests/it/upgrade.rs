@@ -56,7 +56,7 @@ pub(crate) async fn old_and_new_clients_take_turns(server: &mut TestServer) {
     let tokens = RefCell::new(vec![Token(0)]);
     let unfinished = Cell::new(clients.len());
     let schema = LockTables::default().schema();
-    let changes = [END_GRACE, &released_rules(), "", &schema, ""];
+    let changes = [END_GRACE, &released_rules("0d6dc23b"), "", &schema, ""];
     // Each client continues until all have had their turns, so a starved one hangs the test.
     let contend = async |locks: &Locks| {
         for turn in 1.. {
