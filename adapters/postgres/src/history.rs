@@ -26,8 +26,8 @@ use crate::sql::{Database, Param, dollar_quote, fetch_repeating};
 /// The key of a mark. It is not UTF-8, so no record or saga has it.
 pub(crate) const KEY: &str = "decode('ff', 'hex')";
 
-/// The start of a mark's value, which is followed by numbers. Clients of all releases leave a row
-/// with the second byte 1 out of their lists, and sweep it only if the first byte is 1.
+/// The start of a mark's value, which is followed by numbers. Clients leave a row with the second
+/// byte 1 out of their lists, and sweep it only if the first byte is 1.
 const FORMAT: &[u8] = &[0, 1];
 
 /// The end of a mark by which an operator reports a loss.

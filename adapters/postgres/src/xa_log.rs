@@ -49,8 +49,8 @@ impl XaLogTable {
 
     /// Returns one statement for a migration. Unless the table exists, it creates it with a copy of
     /// the earlier logs, and triggers that keep both copies equal. It may run repeatedly,
-    /// concurrently, and beside managers of any version. A transaction around its first run must
-    /// be `READ COMMITTED`.
+    /// concurrently, and beside managers. A transaction around its first run must be
+    /// `READ COMMITTED`.
     #[must_use]
     pub fn schema(&self) -> String {
         self.schema.clone()

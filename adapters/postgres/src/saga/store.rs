@@ -64,7 +64,7 @@ impl<D: Database> PostgresSagas<D> {
     }
 
     /// Returns the mark if it is up to date, and otherwise tries to write it. Its row looks like a
-    /// saga that has ended in the far future, so no release lists or purges it.
+    /// saga that has ended in the far future, so no client lists or purges it.
     async fn update_mark(&self) -> Result<Option<Finding>, SqlError> {
         let table = &self.table.name;
         let finding = Finding::read(self.private(), table, "id").await?;

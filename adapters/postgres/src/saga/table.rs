@@ -68,7 +68,7 @@ impl SagaTable {
 
     /// Returns one statement for a migration. It creates the table, a trigger that wakes the
     /// runners, and the view whose name ends in `_status`. It may run repeatedly, concurrently, and
-    /// beside runners of any version.
+    /// beside runners.
     ///
     /// Sagas need only the table. The statement omits the rest with a warning when the role does
     /// not own the table, or a lock takes more than 1 s. It keeps any object with the view's name.

@@ -15,8 +15,8 @@ use synod_postgres::{ChangeLog, XaLogTable};
 use synod_testkit::net::free_port;
 
 use crate::procedure::{acquire, lock_server};
+use crate::records::Wrapper;
 use crate::support::*;
-use crate::upgrade::Old;
 
 pub(crate) const BRIEF: Duration = Duration::from_millis(200);
 pub(crate) const WAITS: &str = "a possible holder from before the restore";
@@ -120,7 +120,7 @@ async fn use_tables(config: &Config) {
     let locks = open(store(config));
     let held = locks.acquire("report", LONG).await.unwrap();
     held.release().await.unwrap();
-    token(Old(store(config)), "record").await;
+    token(Wrapper(store(config)), "record").await;
 }
 
 /// What clients have got after that point.
@@ -137,7 +137,7 @@ impl Lost {
             ticket: first_id(config, "tickets").await,
             tokens: [
                 token(store(config), "rows").await,
-                token(Old(store(config)), "record").await,
+                token(Wrapper(store(config)), "record").await,
             ],
             _holder: locks.acquire("report", LONG).await.unwrap(),
         }
@@ -150,7 +150,7 @@ impl Lost {
         assert_fails(locks.try_acquire("report", BRIEF).await, WAITS);
         assert_fails(locks.try_acquire("new", LONG).await, WAITS);
         assert!(token(store(config), "rows").await > self.tokens[0]);
-        assert!(token(Old(store(config)), "record").await > self.tokens[1]);
+        assert!(token(Wrapper(store(config)), "record").await > self.tokens[1]);
         assert_fails(locks.try_acquire("report", BRIEF).await, WAITS);
         assert!(first_id(config, "tickets").await > self.ticket + 1_000_000);
         assert_ne!(capture.count("lost_commits"), 0);

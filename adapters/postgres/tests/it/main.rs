@@ -14,11 +14,11 @@ mod losses;
 mod outbox;
 mod pooler;
 mod procedure;
+mod records;
 mod released;
 mod saga;
 mod setups;
 mod support;
-mod upgrade;
 mod xa;
 mod xa_log;
 
@@ -171,14 +171,14 @@ fn main() -> ExitCode {
         setups::two_schemas_have_one_holder_also_after_a_dump_is_restored,
         setups::a_chosen_schema_has_its_own_locks,
         setups::no_setting_for_text_changes_a_result,
-        upgrade::old_and_new_clients_take_turns,
-        upgrade::a_late_write_of_a_new_client_asks_the_procedure,
-        upgrade::a_client_that_precedes_its_tables_uses_the_procedure,
-        upgrade::a_write_based_on_a_deleted_row_fails,
-        upgrade::a_write_with_an_earlier_snapshot_exports_nothing,
-        upgrade::old_clients_see_and_share_the_leases_of_new_ones,
-        upgrade::old_tables_and_grants_work_with_one_report,
-        upgrade::tokens_grow_after_the_rows_of_old_clients_are_deleted,
+        records::both_kinds_of_client_take_turns,
+        records::a_late_write_of_a_caller_asks_the_procedure,
+        records::a_client_that_precedes_its_tables_uses_the_procedure,
+        records::a_write_based_on_a_deleted_row_fails,
+        records::a_write_with_an_earlier_snapshot_exports_nothing,
+        records::swappers_see_and_share_the_leases_of_callers,
+        records::old_tables_and_grants_work_with_one_report,
+        records::tokens_grow_after_the_rows_of_swappers_are_deleted,
         xa_log::the_table_conforms_under_any_name,
         xa_log::writers_on_both_tables_share_one_record_through_the_migration,
         xa_log::the_copy_has_the_rows_that_are_later_than_its_snapshot,

@@ -130,7 +130,7 @@ async fn create_locks(config: &Config) -> Result<(), SqlError> {
     LockTables::default().create(connector_to(config)).await
 }
 
-/// Creates the tables as a migration or an earlier release does.
+/// Creates the tables as a migration does.
 async fn migrate(config: &Config, schema: &str) {
     try_connect(config).await.unwrap().run(schema).await;
 }
@@ -209,7 +209,7 @@ async fn start_with_both_tables(server: &TestServer) -> (Process, Config, Config
     (pooler, direct, pooled)
 }
 
-/// Returns a store that checks nothing, as in earlier releases.
+/// Returns a store that checks nothing, because a `Client` does not tell its options.
 async fn unguarded(config: &Config) -> PostgresLocks<Client> {
     PostgresLocks::new(try_connect(config).await.unwrap())
 }

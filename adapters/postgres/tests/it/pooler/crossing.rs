@@ -3,8 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use futures::future::join;
-use sqlx::postgres::Postgres;
-use sqlx::{AssertSqlSafe, Executor as _, PgPool, SqlSafeStr as _, Type};
+use sqlx::{Executor as _, PgPool, SqlSafeStr as _};
 use synod_lock::Token;
 use synod_postgres::Statements;
 use synod_postgres::outbox::Inbox;
@@ -97,11 +96,9 @@ fn url(port: u16) -> String {
     format!("postgres://postgres@127.0.0.1:{port}/postgres")
 }
 
-/// Leaves a statement in the session, as an application or an earlier release does.
-async fn prepare(pool: &PgPool, sql: String, byte_strings: usize) {
-    let types = vec![<Vec<u8> as Type<Postgres>>::type_info(); byte_strings];
-    let sql = AssertSqlSafe(sql).into_sql_str();
-    pool.prepare_with(sql, &types).await.unwrap();
+/// Leaves a statement in the session, as an application does.
+async fn prepare(pool: &PgPool, sql: &'static str) {
+    pool.prepare(sql.into_sql_str()).await.unwrap();
 }
 
 pub(crate) async fn a_request_gets_no_lock_from_another_table(server: &mut TestServer) {
@@ -120,15 +117,6 @@ pub(crate) async fn a_request_gets_no_lock_from_another_table(server: &mut TestS
     let other = async { tenant.execute(&acquire("c", 4, LONG)).await.unwrap() };
     let outcome = pooler.cross(victim.execute(&request), other).await;
     assert_debug(outcome, "Err(", ADVICE);
-
-    // A batch of 0.1.4 takes any bytes for its requests.
-    let released = pooler.pool();
-    for size in 1..=64 {
-        let list = Vec::from_iter((1..=size).map(|number| format!("${number}"))).join(",");
-        let call = format!("CALL tenant(ARRAY[{list}], false, true, true, false, NULL)");
-        let outcome = pooler.cross(victim.execute(&request), prepare(&released, call, size));
-        assert_debug(outcome.await, "Err(", "SQLSTATE");
-    }
     assert_eq!(count(&db, "tenant_leases WHERE name = 'a'").await, 0);
     assert_debug(victim.execute(&request).await, "Ok(Blocked", "");
 }
@@ -144,10 +132,10 @@ pub(crate) async fn no_statement_runs_with_the_values_of_another(server: &mut Te
     // The statement of the application has the same parameters as a write, or none.
     let records = PostgresLocks::new(ours.clone());
     let insert = "INSERT INTO steps SELECT length($1::bytea || $3::bytea), $2 RETURNING $3";
-    let other = prepare(&application, insert.into(), 0);
+    let other = prepare(&application, insert);
     let written = pooler.cross(records.write("id/a", 0, "".into()), other);
     assert_fails(written.await, ADVICE);
-    let other = prepare(&application, "INSERT INTO steps VALUES (1)".into(), 0);
+    let other = prepare(&application, "INSERT INTO steps VALUES (1)");
     let created = pooler.cross(inbox.create(ours.clone()), other);
     assert_fails(created.await, ADVICE);
     assert_eq!(count(&db, "steps").await, 0);

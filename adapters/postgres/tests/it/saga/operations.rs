@@ -121,7 +121,7 @@ pub(crate) async fn only_a_certain_commit_notifies(server: &mut TestServer) {
             (&mut payloads).take_while(|payload| std::future::ready(payload != "end"));
         before_the_end.count().await
     };
-    // The XA branches of 0.1.0 make the constraints immediate before they prepare.
+    // An application may make the constraints immediate before it prepares.
     for (id, end, expected) in [
         ("a", "COMMIT", 1),
         ("b", "PREPARE /* */ TRANSACTION 'b'", 0),

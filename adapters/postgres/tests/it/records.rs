@@ -1,4 +1,5 @@
-//! Clients that swap records, as those of version 0.1.0 do, beside clients of the procedure.
+//! Clients that swap records beside clients of the procedure. A wrapper of the store does so, and
+//! so does a role without the rights for the procedure.
 
 use std::cell::{Cell, RefCell};
 
@@ -16,10 +17,10 @@ use crate::support::*;
 const END_GRACE: &str = "UPDATE synod_locks_leases SET expires = 0 WHERE owner = ''";
 
 /// A store that hides the procedure.
-pub(crate) struct Old(pub(crate) PostgresLocks<Connector<NoTls>>);
+pub(crate) struct Wrapper(pub(crate) PostgresLocks<Connector<NoTls>>);
 
 #[async_trait::async_trait]
-impl Store for Old {
+impl Store for Wrapper {
     type Strength = Linearizable;
 
     async fn read(&self, name: &str) -> Result<Record, StoreError> {
@@ -39,9 +40,9 @@ impl Store for Old {
     }
 }
 
-fn old_and_new(server: &TestServer) -> [Locks; 2] {
+fn swapper_and_caller(server: &TestServer) -> [Locks; 2] {
     [
-        open(Old(store(&config(server)))),
+        open(Wrapper(store(&config(server)))),
         open(store(&config(server))),
     ]
 }
@@ -50,9 +51,9 @@ async fn records(db: &Client) -> i64 {
     count(db, "synod_locks WHERE version > 0").await
 }
 
-pub(crate) async fn old_and_new_clients_take_turns(server: &mut TestServer) {
+pub(crate) async fn both_kinds_of_client_take_turns(server: &mut TestServer) {
     let db = connect(server).await;
-    let clients = [old_and_new(server), old_and_new(server)].concat();
+    let clients = [swapper_and_caller(server), swapper_and_caller(server)].concat();
     let tokens = RefCell::new(vec![Token(0)]);
     let unfinished = Cell::new(clients.len());
     let schema = LockTables::default().schema();
@@ -78,15 +79,15 @@ pub(crate) async fn old_and_new_clients_take_turns(server: &mut TestServer) {
     assert!(tokens.is_sorted_by(|a, b| a < b), "{tokens:?}");
 }
 
-pub(crate) async fn a_late_write_of_a_new_client_asks_the_procedure(server: &mut TestServer) {
+pub(crate) async fn a_late_write_of_a_caller_asks_the_procedure(server: &mut TestServer) {
     let (db, blocker) = (connect(server).await, connect(server).await);
-    let [old, new] = old_and_new(server);
-    let _reader = old.acquire("a", LONG).mode(Mode::Shared).await.unwrap();
+    let [swapper, caller] = swapper_and_caller(server);
+    let _reader = swapper.acquire("a", LONG).mode(Mode::Shared).await.unwrap();
 
-    // The write of the new client waits for the sequence, before the trigger looks at the row.
+    // The write of the caller waits for the sequence, before the trigger looks at the row.
     let stall = "BEGIN; ALTER SEQUENCE synod_locks_tokens CACHE 1";
     blocker.run(stall).await;
-    let late = tokio::spawn(new.acquire("a", LONG).mode(Mode::Shared).into_future());
+    let late = tokio::spawn(caller.acquire("a", LONG).mode(Mode::Shared).into_future());
     let writes = "pg_stat_activity WHERE wait_event_type = 'Lock' AND query LIKE '%INSERT%'";
     until(async || count(&db, writes).await == 1).await;
     db.run(END_GRACE).await;
@@ -99,11 +100,13 @@ pub(crate) async fn a_late_write_of_a_new_client_asks_the_procedure(server: &mut
 
 pub(crate) async fn a_write_based_on_a_deleted_row_fails(server: &mut TestServer) {
     let db = connect(server).await;
-    let [old, new] = old_and_new(server);
+    let [swapper, caller] = swapper_and_caller(server);
     let slow = store(&config(server));
     let absent = slow.read("a").await.unwrap();
     let mut last = Token(0);
-    for locks in [&new, &old, &new, &new, &old, &old, &new] {
+    for locks in [
+        &caller, &swapper, &caller, &caller, &swapper, &swapper, &caller,
+    ] {
         let held = locks.try_acquire("a", LONG).await.unwrap();
         assert!(held.fence().token() > last);
         last = held.fence().token();
@@ -111,7 +114,7 @@ pub(crate) async fn a_write_based_on_a_deleted_row_fails(server: &mut TestServer
         held.release().await.unwrap();
         db.run(END_GRACE).await;
     }
-    assert_eq!(old.status("a").await, Ok(Vec::new()));
+    assert_eq!(swapper.status("a").await, Ok(Vec::new()));
     // The first request of a client sweeps.
     open(store(&config(server))).status("b").await.unwrap();
     assert_eq!(count(&db, RECORDS).await, 0);
@@ -120,21 +123,21 @@ pub(crate) async fn a_write_based_on_a_deleted_row_fails(server: &mut TestServer
     assert!(slow.read("a").await.unwrap().version > last.0);
 }
 
-pub(crate) async fn old_clients_see_and_share_the_leases_of_new_ones(server: &mut TestServer) {
+pub(crate) async fn swappers_see_and_share_the_leases_of_callers(server: &mut TestServer) {
     let db = connect(server).await;
-    let [old, new] = old_and_new(server);
-    let leader = new.acquire("a", LONG).label("new").await.unwrap();
-    assert_eq!(old.leader("a").await, Ok(Some("new".into())));
+    let [swapper, caller] = swapper_and_caller(server);
+    let leader = caller.acquire("a", LONG).label("caller").await.unwrap();
+    assert_eq!(swapper.leader("a").await, Ok(Some("caller".into())));
     assert_eq!(records(&db).await, 0);
-    assert_fails(old.try_acquire("a", LONG).await, "new");
+    assert_fails(swapper.try_acquire("a", LONG).await, "caller");
     assert_eq!(records(&db).await, 1);
 
-    // The lock returns to the procedure while it is held, and a release reaches the old waiter.
-    let waiter = tokio::spawn(old.acquire("a", LONG).into_future());
-    until(async || new.status("a").await.unwrap().len() == 2).await;
+    // The lock returns to the procedure while it is held, and a release reaches the waiting swapper.
+    let waiter = tokio::spawn(swapper.acquire("a", LONG).into_future());
+    until(async || caller.status("a").await.unwrap().len() == 2).await;
     until(async || {
         db.run(END_GRACE).await;
-        new.status("a").await.unwrap();
+        caller.status("a").await.unwrap();
         records(&db).await == 0
     })
     .await;
@@ -142,8 +145,8 @@ pub(crate) async fn old_clients_see_and_share_the_leases_of_new_ones(server: &mu
     leader.release().await.unwrap();
     assert!(waiter.await.unwrap().unwrap().fence().token() > token);
 
-    let _reader = new.acquire("b", LONG).mode(Mode::Shared).await.unwrap();
-    drop(old.acquire("b", LONG).mode(Mode::Shared).await.unwrap());
+    let _reader = caller.acquire("b", LONG).mode(Mode::Shared).await.unwrap();
+    drop(swapper.acquire("b", LONG).mode(Mode::Shared).await.unwrap());
 }
 
 pub(crate) async fn old_tables_and_grants_work_with_one_report(server: &mut TestServer) {
@@ -188,11 +191,11 @@ pub(crate) async fn old_tables_and_grants_work_with_one_report(server: &mut Test
 
 pub(crate) async fn a_write_with_an_earlier_snapshot_exports_nothing(server: &mut TestServer) {
     let db = connect(server).await;
-    let [_, new] = old_and_new(server);
-    let _first = new.acquire("a", LONG).mode(Mode::Shared).await.unwrap();
+    let [_, caller] = swapper_and_caller(server);
+    let _first = caller.acquire("a", LONG).mode(Mode::Shared).await.unwrap();
     let snapshot = "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT FROM synod_locks";
     db.run(snapshot).await;
-    let _second = new.acquire("a", LONG).mode(Mode::Shared).await.unwrap();
+    let _second = caller.acquire("a", LONG).mode(Mode::Shared).await.unwrap();
     let write = r"INSERT INTO synod_locks VALUES ('a', 1, '\x0100000000') ON CONFLICT DO NOTHING";
     let error = db.batch_execute(write).await.unwrap_err();
     assert_eq!(error.code().unwrap().code(), "40001");
@@ -200,20 +203,20 @@ pub(crate) async fn a_write_with_an_earlier_snapshot_exports_nothing(server: &mu
 
 pub(crate) async fn a_client_that_precedes_its_tables_uses_the_procedure(server: &mut TestServer) {
     execute(server, "DROP PROCEDURE synod_locks; DROP TABLE synod_locks").await;
-    let [_, early] = old_and_new(server);
+    let [_, early] = swapper_and_caller(server);
     early.status("a").await.unwrap_err();
     execute(server, &LockTables::default().schema()).await;
     let _held = early.acquire("a", LONG).await.unwrap();
     assert_eq!(records(&connect(server).await).await, 0);
 }
 
-pub(crate) async fn tokens_grow_after_the_rows_of_old_clients_are_deleted(server: &mut TestServer) {
+pub(crate) async fn tokens_grow_after_the_rows_of_swappers_are_deleted(server: &mut TestServer) {
     let delete = excerpt(RELEASES, "DELETE FROM synod_locks WHERE value", ";");
     let db = connect(server).await;
-    let [old, new] = old_and_new(server);
-    let _held = old.acquire("held", LONG).await.unwrap();
+    let [swapper, caller] = swapper_and_caller(server);
+    let _held = swapper.acquire("held", LONG).await.unwrap();
     let mut last = Token(0);
-    for locks in [&old, &old, &new] {
+    for locks in [&swapper, &swapper, &caller] {
         let held = locks.try_acquire("a", LONG).await.unwrap();
         assert!(held.fence().token() > last);
         last = held.fence().token();
@@ -221,5 +224,5 @@ pub(crate) async fn tokens_grow_after_the_rows_of_old_clients_are_deleted(server
         db.run(delete).await;
         assert_eq!(records(&db).await, 1);
     }
-    assert_debug(new.try_acquire("held", LONG).await, "Err(Held", "");
+    assert_debug(caller.try_acquire("held", LONG).await, "Err(Held", "");
 }
