@@ -311,13 +311,14 @@ pub(crate) async fn holders_waiters_and_limiters_follow_a_cluster() {
 }
 
 /// Starts a Cluster with a primary for each range of slots. The first primary has the locks, and
-/// the last node is its replica. The user `app` has the ACL of the README, and `old` that of 0.1.3.
+/// the last node is its replica. The user `app` has the ACL of the README, and `blind` lacks
+/// `CLUSTER INFO`.
 async fn cluster(ranges: &[&str]) -> Vec<Redis> {
     let acl = blocks("acl")[0].trim();
     let conf = format!(
         "cluster-enabled yes\ncluster-port BUS\nrepl-diskless-sync-delay 0\n\
          cluster-node-timeout 600000\nuser app on >secret {acl}\n\
-         user old on >secret {acl} -cluster|info"
+         user blind on >secret {acl} -cluster|info"
     );
     let nodes = join_all((0..=ranges.len()).map(|_| Redis::configured(&conf))).await;
     for (node, range) in nodes.iter().zip(ranges) {
@@ -357,7 +358,7 @@ pub(crate) async fn the_cut_off_primary_of_a_single_shard_stops() {
     let (primary, replica) = (&nodes[0], &nodes[1]);
     let url = cluster_url("app", primary);
     end_quarantine(&url).await;
-    let servers = ["app", "old"].map(|user| Direct::new(&cluster_url(user, primary)));
+    let servers = ["app", "blind"].map(|user| Direct::new(&cluster_url(user, primary)));
     let token = servers[0].grant(owner(1, 0)).await;
     servers[1].renew(token, LONG).await;
 
@@ -385,7 +386,7 @@ pub(crate) async fn the_cut_off_primary_of_a_single_shard_stops() {
 
 pub(crate) async fn a_primary_among_several_shards_needs_no_replica() {
     let nodes = cluster(&["1 16383", "0 0"]).await;
-    let urls = ["app", "old"].map(|user| cluster_url(user, &nodes[0]));
+    let urls = ["app", "blind"].map(|user| cluster_url(user, &nodes[0]));
     end_quarantine(&urls[0]).await;
     let servers = urls.each_ref().map(|url| Direct::new(url));
     let token = servers[0].grant(owner(1, 0)).await;

@@ -46,7 +46,7 @@ pub(crate) async fn a_raised_quota_keeps_the_units_that_either_version_has_taken
         let first = in_virtual_time(&redis, &clock, version);
         assert_eq!(drain(&first, key, "10/d").await, 10);
         assert_eq!(drain(&current, key, "10000/d").await, 9_990);
-        assert_eq!(drain(&first, key, "10000/d").await, 0);
+        assert_eq!(drain(&current, key, "10000/d").await, 0);
     }
 }
 

@@ -140,7 +140,7 @@ pub(crate) async fn lists_of_one_length_need_only_a_majority() {
     let alias = servers[0].socket_url();
     // An operator's questions to one server are not a use of a shorter list.
     open(backend(&a, LONG)).status("job").await.unwrap();
-    // A lease in the format of 0.1.6, which is left on a minority.
+    // A lease that is left on a minority.
     let lease = b"synod-lock/1 \xa51-1-0\xa7holding\xa17\xa9exclusive\xa3old\0\0\xcf\0\0\x04\0\0\0\0\0\xce\0\x10\0\0\xc2";
     servers[0].run_with("SET synod:lock:job", lease);
     for list in [[&a, &b, &c], [&c, &b, &alias], [&a, &b, &d]] {
