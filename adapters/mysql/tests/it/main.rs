@@ -114,7 +114,7 @@ fn only_mariadb(servers: &Arc<Servers>) -> Vec<Trial> {
         faults::a_successor_loses_no_commit_during_a_close,
         faults::a_kill_that_fails_is_reported,
         faults::votes_and_commits_survive_a_kill_with_the_binary_log,
-        recovery::a_branch_of_the_released_version_is_taken_over,
+        recovery::a_branch_with_the_pinned_names_is_taken_over,
         setups::old_versions_are_refused,
         setups::tls_is_never_skipped,
         votes::a_routine_that_creates_a_temporary_table_votes_no,

@@ -116,8 +116,8 @@ pub(crate) async fn a_receipt_proves_nothing_before_its_branch_has_ended(stock: 
     assert_eq!(successor.outcome(receipt).await, Ok(Some(Decision::Commit)));
 }
 
-/// The statements are those of late 0.1.0, with its name of the user lock.
-pub(crate) async fn a_branch_of_the_released_version_is_taken_over(stock: &mut Stock) {
+/// A successor finds a branch and its owner by these names, so they must not change.
+pub(crate) async fn a_branch_with_the_pinned_names_is_taken_over(stock: &mut Stock) {
     let xid: Xid = "synod-1f3a9c0b7d2e4f60-2-1-9c:orders/stock"
         .parse()
         .unwrap();
