@@ -167,7 +167,8 @@ impl Register {
         let new = match self.phase {
             Phase::Idle | Phase::Read => return Acceptor::Done(version, record),
             // A write for version 0 also succeeds after the store has lost its data. It creates
-            // only an empty record, because managers up to 0.1.5 count any store with a promise.
+            // only an empty record, because `confirm` does not check the first promise of a single
+            // store (`a_single_store_that_is_lost_during_a_start_gives_no_seat`).
             _ if version == 0 => Record::default(),
             Phase::Prepare(promised) if record.promised < promised => Record { promised, ..record },
             Phase::Prepare(_) if planted!(self, PromisesTwice) => record,

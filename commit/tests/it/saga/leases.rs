@@ -150,7 +150,7 @@ async fn an_operator_cannot_repeat_a_running_call() {
     sagas.retry("id", "").await.unwrap();
 }
 
-/// A store of 0.1.0.
+/// A store that does not implement renewals.
 struct WithoutRenewals;
 
 #[async_trait::async_trait]

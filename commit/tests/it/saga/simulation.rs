@@ -56,7 +56,7 @@ struct Process {
     is_paused: Arc<AtomicBool>,
     /// The end of a partition from the store.
     cut_until: Arc<Mutex<Instant>>,
-    /// Whether its store renews leases, which one of 0.1.0 does not.
+    /// Whether its store renews leases.
     can_renew: bool,
 }
 

@@ -185,6 +185,19 @@ async fn assert_all_stores_count(site: &Site, case: &str) {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_single_store_that_is_lost_during_a_start_gives_no_seat() {
+    let (site, _founder) = Site::with_process().await;
+    let store = &site.stores[0];
+    fail_once(store, "write", 0, Fault::Late(2));
+    let loss = async {
+        sleep(SECOND).await;
+        store.wipe().await;
+    };
+    let start = site.builder().seat(1).open(TokioClock::new());
+    assert_fails(join(start, loss).await.0, "has lost the log");
+}
+
+#[tokio::test(start_paused = true)]
 async fn all_stores_count_after_a_founding_that_was_interrupted() {
     for writes in 1..=6 {
         let site = founded_by_0_1_5(writes).await;
@@ -252,7 +265,7 @@ async fn a_store_that_fails_during_the_upgrade_of_a_log_counts_afterwards() {
     }
 }
 
-/// Version 0.1.5 reads neither key. `XaLogTable` moves only keys that have the form of a seat's.
+/// `XaLogTable` moves only keys that have the form of a seat's.
 #[tokio::test(start_paused = true)]
 async fn a_marker_and_its_pointer_are_in_format_1() {
     let site = founded_by_0_1_5(6).await;

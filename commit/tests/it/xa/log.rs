@@ -170,7 +170,7 @@ async fn a_seat_whose_reservations_version_0_1_0_has_dropped_is_still_finished()
     assert_eq!(Vec::from_iter(starts), [2]);
 }
 
-/// Version 0.1.0 reads a seat as these types, and ignores the end of a transaction that is not open.
+/// A seat stores its evidence as the ends of transactions that are not open.
 #[tokio::test(start_paused = true)]
 async fn reservations_and_receipts_keep_a_seat_in_format_1() {
     type Head = ((u8, Option<String>), (u64, Vec<String>));

@@ -120,7 +120,7 @@ impl World {
     fn execute(&mut self, position: usize) -> Outcome {
         let request = self.requests.remove(position);
         if let Message::Write(0, record) = &request.message {
-            let rule = "one late write gives a lost store no promise, which 0.1.5 would count";
+            let rule = "one late write gives a lost store no promise";
             assert_eq!(*record, Record::default().to_bytes(), "{rule}");
         }
         let response = match self.partitions.contains(&(request.manager, request.store)) {
