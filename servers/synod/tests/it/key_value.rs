@@ -1,7 +1,7 @@
 //! Servers whose logs are in SQLite, on virtual time.
 
 #[path = "../../../../base/node/examples/own_io/sqlite.rs"]
-mod sqlite;
+pub(crate) mod sqlite;
 
 use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex};

@@ -14,7 +14,7 @@ use crate::support::{PATIENCE, Site, all_ready, on_all, patient, soon, stop_all}
 type Draw = (u64, SystemTime, u64);
 
 #[derive(Default, Serialize, Deserialize)]
-struct Vouchers<const VERSION: u32 = 0>(Vec<Draw>);
+pub(crate) struct Vouchers<const VERSION: u32 = 0>(Vec<Draw>);
 
 impl<const VERSION: u32> Replicated for Vouchers<VERSION> {
     /// Whether a timer draws again.
@@ -49,7 +49,7 @@ async fn drawn<const VERSION: u32>(server: &Server<Vouchers<VERSION>>) -> Vec<Dr
 }
 
 /// Returns for each draw whether it follows from its index and its time.
-fn guessed(draws: &[Draw]) -> Vec<bool> {
+pub(crate) fn guessed(draws: &[Draw]) -> Vec<bool> {
     let guess = |index, time| Context::<Vouchers>::new(LogIndex(index), time).random();
     Vec::from_iter((draws.iter()).map(|&(index, time, code)| guess(index, time) == code))
 }

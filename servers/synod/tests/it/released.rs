@@ -2,11 +2,15 @@
 //! All nodes start under names, also on the directories of numbered nodes.
 
 mod built_in;
+mod founding;
+mod key_value;
 mod leases;
+mod members;
 mod recovered;
 mod tables;
 
 use std::fmt::Display;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use futures::StreamExt as _;
@@ -19,17 +23,19 @@ use synod::lock::{LockService, Token};
 use synod::store::{Records, Store as _};
 use synod::test::MemoryCluster;
 use synod::{
-    ClientBuilder, Divergence, LogIndex, Protocol, ReadLevel, Server, ServerBuilder, StartError,
+    ClientBuilder, Divergence, LogIndex, Protocol, ReadLevel, Replicated as _, Server,
+    ServerBuilder, StartError,
 };
 use synod_testkit::recorded;
 use synod_testkit::recording::{lines, parse_words, unpack};
 use synod_testkit::wait::eventually;
 
 use crate::fake::{Command, Disk};
+use crate::random::{Vouchers, guessed};
 use crate::support::*;
 
 /// The releases with a recorded cluster, and its file. Only `named.txt` has nodes with names.
-const CLUSTERS: [(&str, &str); 8] = [
+const CLUSTERS: [(&str, &str); 9] = [
     ("4cfb0ae", "logs.txt"),
     ("d84831b1", "named.txt"),
     ("bb99846e", "named.txt"),
@@ -38,18 +44,21 @@ const CLUSTERS: [(&str, &str); 8] = [
     ("9d79b000", "named.txt"),
     ("92fbec9e", "named.txt"),
     ("92fbec9e", "numbered.txt"),
+    ("0d6dc23b", "named.txt"),
 ];
 
 /// The releases with named nodes, durable states, stores and journals.
-pub(crate) const LATER: [&str; 6] = [
-    "d84831b1", "bb99846e", "845aac3e", "33df8490", "9d79b000", "92fbec9e",
+pub(crate) const LATER: [&str; 7] = [
+    "d84831b1", "bb99846e", "845aac3e", "33df8490", "9d79b000", "92fbec9e", "0d6dc23b",
 ];
 
 /// The releases with older copies, weights and imported rows.
-const WITH_VOTERS: [&str; 5] = ["bb99846e", "845aac3e", "33df8490", "9d79b000", "92fbec9e"];
+const WITH_VOTERS: [&str; 6] = [
+    "bb99846e", "845aac3e", "33df8490", "9d79b000", "92fbec9e", "0d6dc23b",
+];
 
 /// The releases with witnesses, markers, leases and tables.
-const WITH_TABLES: [&str; 2] = ["9d79b000", "92fbec9e"];
+const WITH_TABLES: [&str; 3] = ["9d79b000", "92fbec9e", "0d6dc23b"];
 
 /// So long that no unit returns during a test.
 const PERIOD: Duration = Duration::from_hours(100 * 24);
@@ -66,14 +75,19 @@ const QUOTAS: [Quota; 5] = [
 struct Cluster {
     site: Site,
     memory: Option<MemoryCluster>,
+    /// Adds settings to a node without ports. It also gets the directory of that node.
+    configure: fn(ServerBuilder, PathBuf) -> ServerBuilder,
 }
 
 impl Cluster {
     fn unpack(recording: &str, name: &str) -> Self {
         let site = Site::new(3);
         unpack(recording, name, site.root.path());
-        let memory = Some(MemoryCluster::new(3));
-        Self { site, memory }
+        Self {
+            site,
+            memory: Some(MemoryCluster::new(3)),
+            configure: |node, _| node,
+        }
     }
 
     /// Unpacks a part of one of [`CLUSTERS`]. The oldest has the cluster name of a [`Site`].
@@ -84,8 +98,9 @@ impl Cluster {
     }
 
     fn node(&self, id: u64) -> ServerBuilder {
+        let data = self.site.data(id);
         match &self.memory {
-            Some(memory) => memory.node(id).data(self.site.data(id)),
+            Some(memory) => (self.configure)(memory.node(id).data(&data), data),
             None => self.site.node(id),
         }
     }
@@ -168,11 +183,24 @@ async fn a_backup_becomes_a_new_cluster() {
 
 #[tokio::test]
 async fn a_standalone_node_continues() {
-    let cluster = Cluster::unpack(&recorded!("92fbec9e", "named.txt"), "standalone");
-    let server = soon(serve(Server::standalone("test", cluster.site.data(1)))).await;
-    let client = patient(&server);
-    assert_eq!(client.query("early").await, Ok(3));
-    assert_eq!(client.submit("late".into()).await, Ok(3));
+    for release in ["92fbec9e", "0d6dc23b"] {
+        let cluster = Cluster::unpack(&recorded!(release, "named.txt"), "standalone");
+        let server = soon(serve(Server::standalone("test", cluster.site.data(1)))).await;
+        let client = patient(&server);
+        assert_eq!(client.query("early").await, Ok(3));
+        assert_eq!(client.submit("late".into()).await, Ok(3));
+    }
+}
+
+/// The other tests read padded segments only if the recordings have them.
+#[test]
+fn each_recorded_write_begins_in_a_block_of_its_own() {
+    let recording = recorded!("0d6dc23b", "named.txt");
+    let segment = parse_words(lines(&recording, "file raft/1/log-0000000000000001.wal ")[0]);
+    let is_used = |block: &&[u8]| block[..4] != [0; 4];
+    let blocks = Vec::from_iter(segment.chunks(4096).take_while(is_used));
+    assert!(blocks.len() > 10, "{}", blocks.len());
+    assert!(blocks.iter().all(|block| block.ends_with(&[0; 1024])));
 }
 
 /// A node would also start if it could not read the file `members`, which has the name.
@@ -201,6 +229,7 @@ async fn a_node_with_a_cut_log_abstains_until_it_has_caught_up() {
         abstains("33df8490", name).await;
         abstains("9d79b000", name).await;
         abstains("92fbec9e", name).await;
+        abstains("0d6dc23b", name).await;
     }
 }
 
@@ -223,15 +252,16 @@ async fn abstains(release: &str, name: &str) {
 #[tokio::test]
 async fn a_voter_with_most_of_the_weight_leads_alone() {
     for release in WITH_VOTERS {
-        weights(release, "voters.txt").await;
+        weights(release, "voters.txt", &[Protocol::Raft, Protocol::Zab]).await;
     }
     // These nodes had their weights from their settings, which now have none.
-    weights("92fbec9e", "numbered.txt").await;
+    weights("92fbec9e", "numbered.txt", &[Protocol::Raft, Protocol::Zab]).await;
+    weights("0d6dc23b", "voters.txt", &[Protocol::MultiPaxos]).await;
 }
 
-async fn weights(release: &str, file: &str) {
+async fn weights(release: &str, file: &str, protocols: &[Protocol]) {
     let recording = recorded!(release, file);
-    join_clusters([Protocol::Raft, Protocol::Zab].map(async |protocol| {
+    join_clusters(protocols.iter().map(async |&protocol| {
         let cluster = Cluster::unpack(&recording, &format!("weights/{protocol}"));
         let heavy = soon(serve(cluster.node(1).protocol(protocol))).await;
         wait_for(heavy.node(), |it| it.leader == Some(it.node)).await;
@@ -254,6 +284,47 @@ async fn witness(release: &str) {
     let client = patient(&servers[0]);
     assert_eq!(client.query("early").await, Ok(3));
     assert_eq!(client.submit("late".into()).await, Ok(3));
+}
+
+/// Node 1 has the secret from its snapshot, and the others have it from their logs.
+#[tokio::test(start_paused = true)]
+async fn random_numbers_follow_from_the_stored_secret() {
+    let recording = recorded!("0d6dc23b", "secret.txt");
+    let cluster = Cluster::unpack(&recording, "secret");
+    let servers = cluster
+        .start(|_, node| node.start(<Vouchers>::default()))
+        .await;
+    patient(&servers[0]).submit(false).await.unwrap();
+    for client in servers.iter().map(patient) {
+        let draws = client.query(&()).await.unwrap();
+        let replayed = format!("{:?}", [draws[0].2, draws[1].2]);
+        assert_eq!(replayed, lines(&recording, "answer ")[0]);
+        assert_eq!(guessed(&draws), [false; 3]);
+    }
+    cluster.assert_agreement().await;
+}
+
+/// Nodes 2 and 3 are a majority, so they would choose one of their own states if they had
+/// forgotten the tie-break.
+#[tokio::test(start_paused = true)]
+async fn the_state_that_has_won_a_tie_keeps_serving() {
+    let cluster = Cluster::unpack(&recorded!("0d6dc23b", "tie.txt"), "tie");
+    let start = async |id| {
+        let mut state = Counters::default();
+        state.apply(name(id));
+        cluster.node(id).start(state).await.unwrap()
+    };
+    let losers = soon(join_all([2, 3].map(start))).await;
+    for server in &losers {
+        let write = server.client().submit("late".into()).await;
+        assert_says(write, "state differs");
+    }
+
+    let _winner = soon(start(1)).await;
+    for (late, client) in (2..).zip(losers.iter().map(patient)) {
+        assert_eq!(client.query("node-1").await, Ok(1));
+        assert_eq!(client.submit("late".into()).await, Ok(late));
+    }
 }
 
 fn database(recording: &str, node: impl Display) -> Disk {
@@ -345,8 +416,8 @@ async fn markers(release: &str) {
     .await;
 }
 
-/// The numbered founder 3 has never started, so a new node takes its place. That node would stop
-/// if the cluster had no origin, or one with another digest.
+/// Node 3 has never started, and now joins. It would stop if the cluster had no origin, or one with
+/// another digest.
 #[tokio::test]
 async fn a_late_node_with_the_imported_rows_is_accepted() {
     join_clusters(WITH_VOTERS.map(late_node)).await;
@@ -364,8 +435,12 @@ async fn late_node(release: &str) {
     let admin = cluster.client().build_admin().unwrap();
     let added = eventually(async || admin.add_named("node-3").await.is_ok());
     let (servers, ()) = tokio::join!(started, added);
-    admin.remove(3).await.unwrap();
-    assert_members(&admin, &[1, 2, servers[2].node().node().0], &[]).await;
+    let voters = Vec::from_iter(servers.iter().map(id));
+    // A numbered cluster has counted the absent node among its founders.
+    if voters[..2] == [1, 2] {
+        admin.remove(3).await.unwrap();
+    }
+    assert_members(&admin, &voters, &[]).await;
     for server in servers.iter().map(patient) {
         assert_eq!(server.query(&()).await.unwrap(), "imported v1 late");
     }
@@ -400,6 +475,7 @@ async fn holders_keep_their_locks_and_tokens_grow() {
         ("33df8490", 4, 10),
         ("9d79b000", 4, 8),
         ("92fbec9e", 5, 26),
+        ("0d6dc23b", 4, 5),
     ];
     join_all(tokens.map(|(release, early, late)| locks(release, Token(early), Token(late)))).await;
 }

@@ -11,7 +11,9 @@ use synod::lock::backend::LockServer as _;
 use synod::lock::protocol::{LeaseState, Operation, Outcome, Terms, Waiting};
 use synod::lock::{Fence, Locks, Mode, Token};
 use synod::store::{Delay, Store as _};
-use synod::{BuiltIn, Client, Protocol, Replicated, RequestError, Server, ServerBuilder, limit};
+use synod::{
+    Api, BuiltIn, Client, Protocol, Replicated, RequestError, Server, ServerBuilder, limit,
+};
 use synod_testkit::recorded;
 use synod_testkit::recording::lines;
 use synod_testkit::wait::eventually;
@@ -21,10 +23,10 @@ use crate::fake::{Command, Disk, Fake};
 use crate::support::*;
 
 /// The releases with built-in services. The first has stored them in format 1.
-const RELEASES: [&str; 3] = ["33df8490", "9d79b000", "92fbec9e"];
+const RELEASES: [&str; 4] = ["33df8490", "9d79b000", "92fbec9e", "0d6dc23b"];
 
 /// The releases that have stored them in format 2.
-const IN_FORMAT_2: [&str; 2] = ["9d79b000", "92fbec9e"];
+const IN_FORMAT_2: [&str; 3] = ["9d79b000", "92fbec9e", "0d6dc23b"];
 
 /// The length of a new lease. The recorded clusters have counted a longer time since their restore.
 const BRIEF: Duration = Duration::from_secs(1);
@@ -211,7 +213,7 @@ async fn describe(client: &Client<Fake>) -> Vec<String> {
 }
 
 /// Returns the units that a key has left under each quota, and `None` for a refusal.
-async fn units_left(client: &Client<Fake>, key: &str) -> String {
+pub(super) async fn units_left<S: Api>(client: &Client<S>, key: &str) -> String {
     let peek = async |quota| {
         let clock = TokioClock::new();
         let limiter = Distributed::new("api", client.limits(), quota, Outage::Refuse, clock);
@@ -336,7 +338,7 @@ async fn the_recorded_digests_stop_a_replay_with_another_effect() {
     .await;
 }
 
-/// The gap in its indexes is small, so only the file `members` shows the restore.
+/// Up to 92fbec9e, the gap in its indexes is small, so only the file `members` shows the restore.
 #[tokio::test]
 async fn the_first_service_learns_of_a_restore_by_the_release() {
     for release in RELEASES {

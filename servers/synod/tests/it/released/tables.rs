@@ -100,7 +100,7 @@ fn recorded_rows() -> Rows {
     (notes, ROUNDS.map(|round| (round.into(), 7)).into())
 }
 
-fn directory(cluster: &Cluster, id: u64) -> PathBuf {
+pub(super) fn directory(cluster: &Cluster, id: u64) -> PathBuf {
     cluster.site.root.path().join(format!("tables-{id}"))
 }
 
