@@ -256,7 +256,7 @@ fn in_each_release<T: Copy, const N: usize>(
     RELEASES.into_iter().flat_map(with_cases)
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_services_keep_their_tokens_records_and_usage() {
     let clusters = [
         ("memory", Protocol::Raft),
@@ -281,7 +281,7 @@ async fn the_services_keep_their_tokens_records_and_usage() {
 }
 
 /// Its log has entries in format 1, the switch to format 2, and entries in that format.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_upgraded_cluster_keeps_its_tokens_and_its_lock_on_the_store() {
     join_clusters(IN_FORMAT_2.map(upgraded)).await;
 }
@@ -297,7 +297,7 @@ async fn upgraded(release: &str) {
     assert_says(refusal, "released");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_entries_after_a_restore_keep_their_effects() {
     let clusters = [
         ("memory", Protocol::Zab),
@@ -315,7 +315,7 @@ async fn the_entries_after_a_restore_keep_their_effects() {
 }
 
 /// The tests above rely on this check for the data that no query shows.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_recorded_digests_stop_a_replay_with_another_effect() {
     let clusters = [
         ("built_in.txt", "memory", Protocol::Raft),
@@ -339,7 +339,7 @@ async fn the_recorded_digests_stop_a_replay_with_another_effect() {
 }
 
 /// Up to 92fbec9e, the gap in its indexes is small, so only the file `members` shows the restore.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_first_service_learns_of_a_restore_by_the_release() {
     for release in RELEASES {
         let recorded = Recorded::unpack(release, "restored.txt", "unused", Protocol::Raft);
@@ -349,7 +349,7 @@ async fn the_first_service_learns_of_a_restore_by_the_release() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_backup_keeps_its_services_and_ends_their_grants() {
     let backups = [("memory", "raft"), ("database", "multi-paxos")];
     join_clusters(
@@ -377,7 +377,7 @@ async fn a_backup_keeps_its_services_and_ends_their_grants() {
 }
 
 /// Without the recorded lengths, each request would wait only for the length of its own lease.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_backup_in_format_2_keeps_the_lengths_of_the_longest_leases() {
     join_clusters(IN_FORMAT_2.map(longest_leases)).await;
 }
