@@ -1,19 +1,22 @@
 //! Directories that a release has written. The recording says what they contain.
 
+use std::fs;
 use std::net::SocketAddr;
 
+use synod_keeper::Keeper;
 use synod_testkit::recorded;
 use synod_testkit::recording::{lines, parse_words, unpack};
+use synod_testkit::texts::assert_fails;
 use synod_zookeeper::wire::{ConnectRequest, CreateFlags, ErrorCode, Request, Response, SessionId};
 
 use crate::client::{Client, auth, create, delete, exists, get_data};
-use crate::support::{Ensemble, call, data, metric, put, until};
+use crate::support::{Ensemble, PATIENCE, call, data, metric, put, runtime, until};
 
 const SETTINGS: &str =
     "extendedTypesEnabled=true\nenforceQuota=true\nznode.container.checkIntervalMs=50";
 
-const RELEASES: [&str; 6] = [
-    "d84831b1", "bb99846e", "845aac3e", "33df8490", "9d79b000", "92fbec9e",
+const RELEASES: [&str; 7] = [
+    "d84831b1", "bb99846e", "845aac3e", "33df8490", "9d79b000", "92fbec9e", "0d6dc23b",
 ];
 
 #[test]
@@ -56,6 +59,43 @@ fn an_ensemble_keeps_the_weights_that_its_file_lacks() {
         let list = String::from_utf8(data(&mut ensemble.client(1), "/zookeeper/config")).unwrap();
         assert!(list.contains("group.1=1\nweight.1=2"), "{list}");
     }
+}
+
+#[test]
+fn a_waiting_import_becomes_the_first_tree() {
+    let mut ensemble = unpack_import("waiting");
+    ensemble.start(1);
+    let mut client = ensemble.client(1);
+    assert_eq!(data(&mut client, "/early"), b"early");
+    put(&mut client, "/new", "");
+}
+
+#[test]
+fn a_used_import_accounts_for_the_files_of_zookeeper_and_begins_no_second_tree() {
+    let mut ensemble = unpack_import("used");
+    ensemble.start(1);
+    let mut client = ensemble.client(1);
+    assert_eq!(data(&mut client, "/early"), b"early");
+    assert_eq!(data(&mut client, "/late"), b"late");
+    put(&mut client, "/new", "");
+
+    let emptied = unpack_import("used");
+    fs::remove_dir_all(emptied.directory(1).join("synod")).unwrap();
+    let end = runtime().block_on(async {
+        let run = async { Keeper::start(emptied.config(1)).await?.stopped().await };
+        tokio::time::timeout(PATIENCE, run).await
+    });
+    assert_fails(end.unwrap(), "this import has been used");
+}
+
+fn unpack_import(name: &str) -> Ensemble {
+    let ensemble = Ensemble::new(&[], "");
+    unpack(
+        &recorded!("0d6dc23b", "import.txt"),
+        name,
+        &ensemble.directory(1),
+    );
+    ensemble
 }
 
 /// Gives the directory to the first participant, or to a standalone server if there is none.
