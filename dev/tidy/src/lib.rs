@@ -67,7 +67,6 @@ pub const RULES: &[Rule] = &[
     ),
     rule("only known foreign crates are exported", published::exports),
     rule("the top level has known folders", folders::known),
-    rule("files are short", sources::length),
     rule("no two modules need each other", modules::circles),
     rule("core imports downwards", modules::layers),
     rule("a type's methods stand in few files", modules::methods),

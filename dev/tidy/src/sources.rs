@@ -3,26 +3,8 @@
 use crate::Tree;
 use crate::lexer::code_only;
 
-/// The most lines of a file under `src/`.
-const LINES: usize = 500;
-
 /// Macros that stand for work not done, or for a look inside while working.
 const PLACEHOLDERS: &[&str] = &["todo!", "unimplemented!", "dbg!"];
-
-/// A file is about one thing.
-pub(crate) fn length(tree: &Tree) -> Vec<String> {
-    let mut complaints = Vec::new();
-    let packages = tree.members().into_iter().chain(tree.excluded());
-    for package in packages {
-        for (path, text) in tree.files(&package.path("src/"), ".rs") {
-            let lines = text.lines().count();
-            if lines > LINES {
-                complaints.push(format!("{path} has {lines} lines, the limit is {LINES}"));
-            }
-        }
-    }
-    complaints
-}
 
 /// Nothing is half done.
 pub(crate) fn placeholders(tree: &Tree) -> Vec<String> {

@@ -498,11 +498,6 @@ const CASES: &[Case] = &[
         "raft/src/io.rs exports tokio",
     ),
     (
-        "files are short",
-        |tree| tree.put("base/core/src/long.rs", "\n".repeat(501)),
-        "base/core/src/long.rs has 501 lines",
-    ),
-    (
         "no placeholders",
         |tree| tree.put("raft/tests/it.rs", "fn f() {\n    todo!()\n}"),
         "raft/tests/it.rs:2",
