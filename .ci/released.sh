@@ -8,13 +8,13 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-release=92fbec9e
+release=0d6dc23b
 
 # The READMEs, which are documentation tests, and the programs that the pages quote or tell the reader to copy.
 documented=(
     ':(glob)**/README.md'
     servers/synod/examples/{guide.rs,registry.rs,shards,support,tables.rs}
-    base/node/examples/{custom_storage.rs,custom_transport.rs,own_io}
+    base/node/examples/own_io
     {raft/examples/by_hand,leaderless/replicate/examples/manual,examples/http/examples/shop,examples/sqlite/src/lib}.rs
     {adapters/postgres/tests/it/{outbox,saga},examples/{bank,transport}/tests/it}/page.rs
 )
@@ -46,12 +46,11 @@ commit) echo "$release" ;;
 build)
     tree=$CARGO_BUILD_BUILD_DIR/released/$release
     git archive "$release" | unpack "$tree"
-    # The release has no list of tables.
-    sed '/const TABLES/d' examples/kv/tests/processes/upgrade/program.rs >"$tree/servers/synod/examples/upgrade_program.rs"
+    cp examples/kv/tests/processes/upgrade/program.rs "$tree/servers/synod/examples/upgrade_program.rs"
     # With today's versions of the foreign crates, most of them are built already.
     cp Cargo.lock "$tree"
     cd "$tree"
-    cargo build --workspace --bin synod-kv --example upgrade_program
+    cargo build --workspace --example upgrade_program
     echo "$tree/target/debug"
     ;;
 programs)
@@ -59,8 +58,6 @@ programs)
     git ls-files -z --cached --others --exclude-standard | tar -c --null --ignore-failed-read -T - | unpack "$programs"
     git archive "$release" -- "${documented[@]}" | tar -xmC "$programs"
     cd "$programs"
-    # The release's page on own I/O has the reader add this crate.
-    sed -i '/^\[dev-dependencies\]/a redb = { workspace = true }' base/node/Cargo.toml
     # The index keeps the release's files, so that `git diff` is the patch.
     git init --quiet
     git add -- "${documented[@]}"

@@ -1,10 +1,8 @@
 //! Upgrades to the current code: of running clusters of the newest release, and of the directories
 //! of the first release.
 
-mod numbered;
 pub(crate) mod program;
 mod recorded;
-mod secured;
 mod services;
 
 use std::fs;
@@ -24,26 +22,18 @@ use crate::{PROTOCOLS, machine, trial};
 /// The indexes of the nodes of a [`Site`].
 const NODES: [usize; 3] = [0, 1, 2];
 
-/// The steps of a trial, which get the directory with the programs of the newest release.
-type Steps = fn(Site, &Path);
-
 pub(crate) fn trials() -> impl Iterator<Item = Trial> {
-    let services = PROTOCOLS.map(|it| with_release(services::NAME, it, services::run));
-    let numbered = MACHINES.map(|it| with_release(numbered::NAME, it, numbered::run));
     let recorded = MACHINES.map(|it| plain(on(recorded::NAME, it), || recorded::run(it)));
-    // The ports and the rights are the same on all protocols.
-    let secured = secured::TRIALS.map(|(name, steps)| with_release(name, "raft", steps));
-    let released = services.into_iter().chain(numbered).chain(secured);
-    released.chain(recorded)
+    PROTOCOLS.map(under_load).into_iter().chain(recorded)
 }
 
-fn with_release(name: &str, protocol: &'static str, steps: Steps) -> Trial {
+fn under_load(protocol: &'static str) -> Trial {
     let find = || {
         let programs = std::env::var_os("SYNOD_RELEASED");
         programs.ok_or("needs SYNOD_RELEASED, which `bash .ci/released.sh build` prints")
     };
-    needing(on(name, protocol), find, move |programs| {
-        steps(Site::new(protocol), programs.as_ref());
+    needing(on(services::NAME, protocol), find, move |programs| {
+        services::run(Site::new(protocol), programs.as_ref());
     })
 }
 

@@ -1,8 +1,8 @@
 //! A node and a client of a cluster with TLS, tables and all built-in services.
 //!
 //! `.ci/released.sh` also builds this file as a program on the newest release, so it may use only
-//! what both versions have, apart from the list of tables. Both roles run until their standard input
-//! ends, and find their certificates in the working directory.
+//! what both versions have. Both roles run until their standard input ends, and find their
+//! certificates in the working directory.
 
 use std::time::Duration;
 
