@@ -7,8 +7,7 @@ use crate::message::{Append, Content, SnapshotChunk};
 use crate::wire::Message;
 
 synod_core::codec! {
-    struct Message { storage, term, body },
-        since_protocol = |message| message.body.since_protocol();
+    struct Message { storage, term, body };
 
     enum Content: "raft message" {
         1 => RequestVote { pre, last },
@@ -23,7 +22,7 @@ synod_core::codec! {
         10 => ReadIndex { life, ticket },
         11 => ReadIndexReply { life, ticket, index as read_answer },
         12 => WrongStorage { known },
-    }, since_protocol = Content::since_protocol;
+    };
 
     struct Append { before, entries, commit, round };
     struct SnapshotChunk as ChunkFormat { meta, offset, chunk, round };

@@ -7,7 +7,7 @@ use crate::message::{Content, History, Notification, PeerState, Proposal, Snapsh
 use crate::wire::Message;
 
 synod_core::codec! {
-    struct Message { storage, body }, since_protocol = |message| message.body.since_protocol();
+    struct Message { storage, body };
 
     enum Content: "zab message" {
         1 => Vote(notification),
@@ -29,7 +29,7 @@ synod_core::codec! {
         17 => ReadIndex { session, ticket },
         18 => ReadIndexReply { session, ticket, index as read_answer },
         19 => WrongStorage { known },
-    }, since_protocol = Content::since_protocol;
+    };
 
     struct Vote { epoch, last, leader };
     struct Notification { round, vote, standing };

@@ -62,14 +62,6 @@ impl Content {
             commands: proposal.commands,
         }
     }
-
-    /// Returns the first version of the transport's protocol whose nodes read this message.
-    pub(crate) const fn since_protocol(&self) -> u16 {
-        match self {
-            Self::Request { first, .. } => ReservedProposal::since_protocol(*first),
-            _ => 1,
-        }
-    }
 }
 
 // Functions for tests and tools that write or recognise single messages.

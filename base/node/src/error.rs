@@ -89,7 +89,7 @@ pub enum MembershipError {
         /// The leader, if one is known.
         leader: Option<NodeId>,
     },
-    /// The node to replace is not a voter.
+    /// The node to replace is not a voter, or the node to demote is not a member.
     #[error("{0} is not a voter")]
     NotAVoter(NodeId),
     /// The node to promote is not a member.

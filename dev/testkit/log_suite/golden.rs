@@ -7,7 +7,7 @@ use serde::de::value::{MapAccessDeserializer, MapDeserializer};
 use serde_json::Value;
 use synod_core::replicated_log::Restored;
 use synod_core::replication::IdentitySource;
-use synod_core::{Decode, Encode, Instant};
+use synod_core::{Decode, Instant};
 use synod_testkit::cluster::{i, n};
 use synod_testkit::formats::{self, assert_golden, assert_table, bytes_of};
 
@@ -27,7 +27,6 @@ fn later_messages_have_the_form_of_forwarded_proposals() {
     let bytes = format!("{FORWARD_TAG} #9 fdffffffffffffff 00000000");
     assert_golden(&report, &bytes);
     assert_eq!(report.to_applied_report(), Some(i(9)));
-    assert_eq!(report.since_protocol(), 3);
 }
 
 #[test]

@@ -10,8 +10,7 @@ use super::message::{Accept, Content, SlotRange, SnapshotChunk};
 use super::wire::Message;
 
 synod_core::codec! {
-    struct Message { storage, ballot, epoch: Epoch(epoch), body },
-        since_protocol = |message| message.body.since_protocol();
+    struct Message { storage, ballot, epoch: Epoch(epoch), body };
 
     enum Content: "multi-paxos message" {
         1 => HeartbeatRequest { round },
@@ -37,7 +36,7 @@ synod_core::codec! {
         21 => LeaseGranted { round, nanos },
         22 => Offer(entries),
         23 => FastVotes(votes),
-    }, since_protocol = Content::since_protocol;
+    };
 
     struct Accept { entries, chosen, pushed, round, fast };
     struct SlotRange { after, through, runs, chosen, last };

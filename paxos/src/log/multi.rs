@@ -371,10 +371,6 @@ impl Machine for MultiPaxos {
             if node.is_voter() && node.membership().is_voter(peer) {
                 self.election.ask(node, peer);
             }
-            if node.membership().is_voter(peer) {
-                // A voter of the previous release answers a learner before its write, and may have restarted.
-                self.removal = Removal::new(node);
-            }
             self.quorum_reads.relink(node, peer);
         }
         match &mut self.role {

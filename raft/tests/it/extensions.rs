@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use synod_core::machine::{StorageId, Ticket};
+use synod_core::machine::Ticket;
 use synod_core::replicated_log::{SnapshotId, SnapshotMeta};
-use synod_core::{Encode, Instant, ReplicatedLog};
-use synod_raft::{Content, Extension, Message, Profile, Round, Term};
+use synod_core::{Instant, ReplicatedLog};
+use synod_raft::{Content, Extension, Profile, Round, Term};
 use synod_testkit::formats::bytes_of;
 use synod_testkit::records::{snapshot_id, snapshot_meta};
 
@@ -77,7 +77,6 @@ fn the_bytes_are_pinned() {
     ] {
         let body = Content::from(extension.clone());
         assert_eq!(body.to_extension(), Some(extension));
-        assert_eq!(body.since_protocol(), 2);
 
         let Content::Propose { commands, .. } = &body else {
             panic!("{body:?}");
@@ -108,16 +107,6 @@ fn an_impossible_chunk_is_not_stored() {
     assert!(!is_stored(chunk(|meta| meta.stamp.node = 1)));
     assert!(!is_stored(chunk(|meta| meta.id.index = i(u64::MAX))));
     assert!(!is_stored(chunk(|meta| meta.size = 1)));
-}
-
-#[test]
-fn a_message_has_the_version_of_its_body() {
-    let message = Message {
-        storage: StorageId(1),
-        term: Term(1),
-        body: chunk(|_| {}).into(),
-    };
-    assert_eq!(message.since_protocol(), 2);
 }
 
 #[test]

@@ -4,12 +4,12 @@
 //! above 2^62 and unknown. So a new message travels as such a proposal, and a cluster can be
 //! upgraded node by node, also on a transport with its own encoding.
 //!
-//! | ticket | message | its content is in | since protocol |
-//! |---|---|---|---|
-//! | `u64::MAX` | an introduction | one command | 2 |
-//! | `u64::MAX - 1` | an extension, which only one of the logs has | its commands | 2 |
-//! | `u64::MAX - 2` | an applied index | the field for the sender's start or session | 3 |
-//! | `u64::MAX - 3` | a standing | one command | 4 |
+//! | ticket | message | its content is in |
+//! |---|---|---|
+//! | `u64::MAX` | an introduction | one command |
+//! | `u64::MAX - 1` | an extension, which only one of the logs has | its commands |
+//! | `u64::MAX - 2` | an applied index | the field for the sender's start or session |
+//! | `u64::MAX - 3` | a standing | one command |
 //!
 //! Each log unpacks its `Content` once, in its `wire.rs`. No other code sees these tickets.
 
@@ -67,18 +67,6 @@ impl ReservedProposal {
         ticket.0 > 1 << 62
     }
 
-    /// Returns the [`since_protocol`](crate::Encode::since_protocol) of a proposal with this
-    /// ticket.
-    #[must_use]
-    pub const fn since_protocol(ticket: Ticket) -> u16 {
-        match ticket {
-            Introduction::TICKET | Self::EXTENSION => 2,
-            AppliedReports::TICKET => AppliedReports::PROTOCOL,
-            Standing::TICKET => Standing::PROTOCOL,
-            _ => 1,
-        }
-    }
-
     /// Returns the proposal that carries a message.
     #[must_use]
     pub fn new(message: ReplicaMessage) -> Self {
@@ -116,17 +104,11 @@ impl Introduction {
 impl AppliedReports {
     /// The reserved ticket of a report.
     pub const TICKET: Ticket = Ticket(u64::MAX - 2);
-
-    /// The [`since_protocol`](crate::Encode::since_protocol) of a report.
-    pub const PROTOCOL: u16 = 3;
 }
 
 impl Standing {
     /// The reserved ticket of a standing.
     pub const TICKET: Ticket = Ticket(u64::MAX - 3);
-
-    /// The [`since_protocol`](crate::Encode::since_protocol) of a standing.
-    pub const PROTOCOL: u16 = 4;
 }
 
 /// Shows only the message, so that traces have its name.

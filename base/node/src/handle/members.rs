@@ -69,8 +69,7 @@ impl Handle {
         Reconfiguration::new(self, within).reach(goal).await
     }
 
-    /// Makes a voter a learner, also if it is this leader. A node that is not a member is added as a
-    /// learner, because a Multi-Paxos leader of the previous release removes a former voter.
+    /// Makes a voter a learner, also if it is this leader. Does nothing if it is one already.
     ///
     /// # Errors
     ///
@@ -148,7 +147,8 @@ impl Goal {
             Self::Promote(node) => Err(MembershipError::NotALearner(node)),
             Self::Demote(node) if status.voters == [node] => Err(MembershipError::LastVoter(node)),
             Self::Demote(node) if votes(node) => voters(Some(node), None),
-            Self::Demote(node) => Ok((!learns(node)).then_some(Change::AddLearner(node))),
+            Self::Demote(node) if learns(node) => Ok(None),
+            Self::Demote(node) => Err(MembershipError::NotAVoter(node)),
         }
     }
 }

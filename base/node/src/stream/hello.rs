@@ -17,10 +17,7 @@ use synod_core::codec::need;
 use synod_core::machine::ClusterKey;
 use synod_core::{ClusterId, Decode, DecodeError, Encode, GroupId, NodeId};
 
-use super::refusal::{Groups, REQUIRED, Refusal};
-
-/// The oldest protocol version that a hello names. A node of 0.1.6 refuses any greater number.
-pub const PROTOCOL: u16 = 1;
+use super::refusal::{Groups, PROTOCOL, Refusal};
 
 /// The newest protocol version that this build speaks. Raise it for a message that earlier versions
 /// cannot decode, and return it from that message's [`Encode::since_protocol`].
@@ -98,9 +95,9 @@ impl Hello {
 
     /// Checks that the sender of `hello` speaks this protocol, and that both are the intended nodes.
     pub(crate) fn check(&self, hello: &Self, dialled: Option<NodeId>) -> Result<(), Refusal> {
-        if hello.oldest > NEWEST || hello.newest < REQUIRED {
+        if hello.oldest > NEWEST || hello.newest < PROTOCOL {
             return Err(Refusal::Version {
-                ours: (REQUIRED, NEWEST),
+                ours: (PROTOCOL, NEWEST),
                 theirs: (hello.oldest, hello.newest),
             });
         }

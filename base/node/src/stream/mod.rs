@@ -121,11 +121,11 @@ mod tunnel;
 pub use chunks::byte_stream;
 pub use config::{InvalidSetting, StreamConfig, StreamConfigBuilder, StreamConfigError};
 pub use event::{HandshakeError, LinkEnd, StreamStats, TransportEvent};
-pub use hello::{Greeting, Hello, PROTOCOL};
+pub use hello::{Greeting, Hello};
 #[doc(hidden)]
 pub use loopback::is_loopback;
 pub use network::{BoxStream, ByteStream, Incoming, Network};
-pub use refusal::{Groups, Refusal};
+pub use refusal::{Groups, PROTOCOL, Refusal};
 pub use security::{ANY_NODE, Identity, InsecurePlaintext, Secured, Security};
 #[cfg(feature = "async-io")]
 pub use tcp::AsyncIoTcp;

@@ -5,12 +5,12 @@ use synod_core::machine::ClusterKey;
 use synod_core::machine::labels::Labels;
 use synod_core::{ClusterId, Decode, DecodeError, Encode, GroupId, NodeId};
 
-/// The protocol version that a peer must speak.
-pub(super) const REQUIRED: u16 = 6;
+/// The oldest protocol version that this build speaks, which is that of release 0.2.0.
+pub const PROTOCOL: u16 = 7;
 
-/// The advice about a peer that does not.
+/// The advice about a peer whose versions are all older.
 const UPGRADE_ADVICE: &str =
-    "; run 0.1.6 on all nodes and clients first, or stop them all and start the new release";
+    "; run 0.2.0 on all nodes and clients first, or stop them all and start the new release";
 
 /// The replicated groups of a connection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -29,7 +29,7 @@ pub enum Refusal {
     /// The nodes have no protocol version in common.
     #[error(
         "no common protocol version: ours are {} to {}, theirs are {} to {}{}",
-        ours.0, ours.1, theirs.0, theirs.1, if theirs.1 < REQUIRED { UPGRADE_ADVICE } else { "" }
+        ours.0, ours.1, theirs.0, theirs.1, if theirs.1 < PROTOCOL { UPGRADE_ADVICE } else { "" }
     )]
     Version {
         /// The oldest and newest version of the node that refuses.

@@ -105,6 +105,8 @@ async fn an_uncommitted_step_is_not_reported_as_done() {
     for follower in followers {
         cluster.network.mute(leader.node(), follower, true);
     }
+    let added = tokio::time::timeout(AT_ONCE, leader.reconfigure(Change::AddLearner(NEW)));
+    added.await.unwrap_err();
     for _ in 0..2 {
         assert_eq!(
             leader.demote(NEW, AT_ONCE).await,
@@ -141,6 +143,7 @@ async fn mistaken_requests_change_nothing() {
         Err(NotAVoter(unknown))
     );
     assert_eq!(leader.promote(NEW, SOON).await, Err(NotALearner(NEW)));
+    assert_eq!(leader.demote(unknown, SOON).await, Err(NotAVoter(unknown)));
     assert_eq!(
         cluster.nodes[&a].demote(b, SOON).await,
         Err(NotLeader {

@@ -1,9 +1,10 @@
 //! The choice of a successor by what the state machines have applied, for every replicated log.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
+use std::fmt::Debug;
 use std::rc::Rc;
 
-use synod_core::{Encode, ReplicatedLog};
+use synod_core::ReplicatedLog;
 use synod_testkit::cluster::n;
 
 use crate::identity::cluster::{Cluster, MultiPaxos, Open, Raft, Zab};
@@ -12,7 +13,7 @@ use crate::identity::{formed, stories};
 stories! {
     a_blocked_state_machine_is_not_chosen
     the_least_lag_wins_if_all_lag
-    a_peer_without_reports_is_judged_by_its_log
+    a_peer_whose_reports_are_lost_is_judged_by_its_log
     a_hung_voter_is_not_chosen
     a_follower_reports_once_in_a_heartbeat_interval
     a_lost_report_is_repeated
@@ -62,21 +63,26 @@ fn the_least_lag_wins_if_all_lag<L: Open>() {
     }
 }
 
-fn a_peer_without_reports_is_judged_by_its_log<L: Open>() {
+fn a_peer_whose_reports_are_lost_is_judged_by_its_log<L: Open>() {
     for position in [1, 2] {
         let (mut cluster, nodes) = formed::<L>(33);
-        let [leader, blocked, earlier] = [nodes[0], nodes[position], nodes[3 - position]];
+        let [leader, blocked, unheard] = [nodes[0], nodes[position], nodes[3 - position]];
         cluster.0.passes = Some(Rc::new(move |envelope| {
-            envelope.from != n(earlier) || envelope.message.since_protocol() <= 2
+            envelope.from != n(unheard) || !is_report(&envelope.message)
         }));
-        cluster.crash(earlier);
-        cluster.restart(earlier);
+        cluster.crash(unheard);
+        cluster.restart(unheard);
         block(&mut cluster, blocked);
         cluster.write(leader);
         cluster.run(500);
-        assert_eq!(cluster.0.machine(leader).applied_by(n(earlier)), None);
-        assert_eq!(successor(&mut cluster, leader), earlier);
+        assert_eq!(cluster.0.machine(leader).applied_by(n(unheard)), None);
+        assert_eq!(successor(&mut cluster, leader), unheard);
     }
+}
+
+/// Returns whether a message of any log is the report of an applied index.
+fn is_report(message: &impl Debug) -> bool {
+    format!("{message:?}").starts_with("Applied(")
 }
 
 /// A transfer to a hung voter would fail, although that voter has applied more.
@@ -98,14 +104,14 @@ fn a_follower_reports_once_in_a_heartbeat_interval<L: Open>() {
         cluster.run(1);
     }
     let sent = cluster.0.sent.iter().filter(|it| it.from == n(follower));
-    let reports = sent.filter(|it| it.message.since_protocol() == 3).count();
+    let reports = sent.filter(|it| is_report(&it.message)).count();
     assert!((3..=5).contains(&reports), "{reports} reports in 200 ms");
     assert_eq!(cluster.0.status(leader).dropped_messages, dropped);
 }
 
 fn a_lost_report_is_repeated<L: Open>() {
     let (mut cluster, [leader, follower, _]) = formed::<L>(36);
-    cluster.0.passes = Some(Rc::new(|it| it.message.since_protocol() <= 2));
+    cluster.0.passes = Some(Rc::new(|it| !is_report(&it.message)));
     let written = cluster.write(leader);
     cluster.0.passes = None;
     cluster.run(1_100);

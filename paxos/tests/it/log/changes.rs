@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use synod_core::machine::{Envelope, Ticket};
 use synod_core::replicated_log::Entries;
-use synod_core::replication::Round;
 use synod_core::{Change, LogIndex, NodeId, ReplicatedLog, Role};
 use synod_paxos::Ballot;
 use synod_paxos::log::planted::Bug;
@@ -15,7 +14,7 @@ use synod_testkit::with_limits;
 use super::cluster::{Actions, Cluster, LONGEST_ROUND, i, led, led_with, ms, n};
 use super::codec::{next_config, some_config};
 use super::solo::{
-    Peers, Solo, accept, accepted, b, beat, config_in, fetch, page, piece, promise, votes,
+    Peers, Solo, accept, accepted, b, config_in, fetch, page, piece, promise, votes,
 };
 
 /// Commits commands at node 1, in one batch.
@@ -420,28 +419,6 @@ fn the_only_one_that_knows_waits_for_a_disk() {
     assert_eq!(cluster.status(2).voters, [n(1)], "it has forgotten that");
     assert!(cluster.progress(ms(1000)).is_some());
     assert_eq!(cluster.leader(), Some(n(2)));
-}
-
-/// A voter of the previous release answers before it has stored the change.
-#[test]
-fn the_only_one_that_knows_tells_a_restarted_voter_again() {
-    let mut cluster = with_learner(1);
-    cluster.stuck.push(n(2));
-    hand_to(&mut cluster, &[2], ms(300));
-    let early = Message {
-        storage: cluster.status(2).generation,
-        ballot: Ballot::START,
-        epoch: Epoch(1),
-        body: beat(2, Round(0)),
-    };
-    cluster.forge(2, 1, early);
-    cluster.run(ms(300));
-
-    cluster.crash(2);
-    cluster.stuck.clear();
-    cluster.restart(2);
-    assert_eq!(cluster.status(2).voters, [n(1)], "it has forgotten that");
-    assert!(cluster.progress(ms(1000)).is_some());
 }
 
 // Stop-signs that have no effect.
