@@ -19,7 +19,7 @@ const PAUSE: Duration = Duration::from_secs(6);
 /// The settings of the nodes that start next.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Settings {
-    /// Whether they neither send nor read markers, like the nodes of 0.1.6.
+    /// Whether they neither send nor read markers, and so leave storages like those of 0.1.6.
     pub(crate) is_silent: bool,
     /// Whether they have the planted bug `MarkerNotRenewed`.
     pub(crate) has_bug: bool,
@@ -39,9 +39,6 @@ pub(crate) trait Voters: Protocol<Disk = Journal<Record<Self>>> + From<Settings>
     fn withdraws(event: &Event<Self>) -> bool;
 
     fn is_introduction(message: &Message<Self>) -> bool;
-
-    /// Returns the first message of a node of 0.1.6 on a link, if `is_silent` omits it.
-    fn hello(disk: &Self::Disk) -> Option<Message<Self>>;
 }
 
 pub(crate) fn started<V: Voters>(voters: V, ids: &[u64]) -> Cluster<V> {
@@ -286,32 +283,11 @@ pub(crate) fn storages_without_markers_serve_with_a_voter_down<V: Voters>() {
     cluster.protocol = V::from(Settings::default());
     run_only(&mut cluster, &[1, 2]);
     assert_first(&mut cluster, 2, "second");
-    // Node 3 of a decree has met nobody, since a silent node sends no hello.
+    // Node 3 of a decree has met no peer, since a silent node sends no introduction.
     run_only(&mut cluster, &[1, 2, 3]);
     run_only(&mut cluster, &[2, 3]);
     assert_first(&mut cluster, 3, "second");
     assert_eq!(withdrawn(&cluster), [0; 0]);
-}
-
-pub(crate) fn a_peer_without_markers_is_a_founder<V: Voters>() {
-    let is_silent = true;
-    let mut cluster = started(
-        V::from(Settings {
-            is_silent,
-            ..Settings::default()
-        }),
-        &[3],
-    );
-    cluster.protocol = V::from(Settings::default());
-    run_only(&mut cluster, &[1, 2, 3]);
-    if let Some(hello) = V::hello(&cluster.node(3).disk) {
-        cluster.forge(3, 1, hello.clone());
-        cluster.forge(3, 2, hello);
-    }
-    run_only(&mut cluster, &[1, 3]);
-    assert_first(&mut cluster, 1, FIRST);
-    run_only(&mut cluster, &[2, 3]);
-    assert_first(&mut cluster, 2, "second");
 }
 
 /// Starts nodes on the disks with these names. The recording says what they contain.
@@ -422,7 +398,6 @@ macro_rules! tests {
             copies_of_a_stopped_cluster_serve_together
             a_crash_before_a_marker_is_durable_makes_no_copy
             storages_without_markers_serve_with_a_voter_down
-            a_peer_without_markers_is_a_founder
             released_disks_keep_their_value_and_their_markers
             no_seed_loses_the_value_and_the_planted_bug_does
         }

@@ -173,7 +173,6 @@ impl CasPaxos {
     fn on_message(&mut self, from: NodeId, epoch: Option<u64>, body: Body) {
         match body {
             Body::Stranger { known } => return self.on_stranger(from, known),
-            _ if body == Body::hello() => return self.node.guard.excuse(from),
             Body::Configuration(configuration) => return self.adopt(*configuration),
             Body::Behind => {
                 self.is_of_this_epoch(from, epoch);

@@ -104,16 +104,6 @@ pub enum Body {
 }
 
 impl Body {
-    /// Returns the first message of a node of 0.1.6 on every link, which only carries the sender's storage id: a
-    /// [`Purged`](Self::Purged) in a ballot that no proposer uses.
-    #[must_use]
-    pub const fn hello() -> Self {
-        Self::Purged {
-            key: Key::Configuration,
-            ballot: Ballot::START,
-        }
-    }
-
     /// Returns the message with an introduction: a [`hello`](Self::hello) that has it as the key. A node of 0.1.6
     /// records the sender's storage, and takes the message for a late answer.
     pub(crate) const fn introduction(said: Bytes) -> Self {

@@ -87,15 +87,6 @@ pub enum Body {
 }
 
 impl Body {
-    /// Returns the first message of a node of 0.1.6 on every link, which only carries the sender's storage id: an
-    /// [`Any`](Self::Any) in a ballot that no proposer uses.
-    #[must_use]
-    pub const fn hello() -> Self {
-        Self::Any {
-            ballot: Ballot::START,
-        }
-    }
-
     /// Returns the message with an introduction of `sender`: a promise of the sender's own ballot, which no acceptor
     /// sends. A node of 0.1.6 records the sender's storage, and drops the message.
     pub(crate) fn introduction(sender: NodeId, said: Bytes) -> Self {
@@ -137,7 +128,6 @@ impl Message {
         let within = |ballot: Ballot| ballot > Ballot::START && ballot.round <= Ballot::LAST_ROUND;
         let opens = |ballot: Ballot| ballot > Ballot::START && may_open(ballot);
         match &self.body {
-            body if *body == Body::hello() => true,
             Body::Prepare { ballot } | Body::Accept { ballot, .. } => opens(*ballot),
             Body::Any { ballot } => opens(*ballot) && ballot.is_fast(),
             Body::Promise { ballot, vote } => {

@@ -79,7 +79,6 @@ fn messages_and_records_have_their_golden_bytes() {
             });
         }
     }
-    assert_golden(&Body::hello(), "07 01 #0 #0");
     assert_table::<Record>(RECORDS, 9);
 }
 

@@ -84,15 +84,6 @@ impl Voters for Three {
     fn is_introduction(message: &Message) -> bool {
         matches!(message.body, Body::Purged { ballot, .. } if ballot == Ballot::START)
     }
-
-    fn hello(disk: &Self::Disk) -> Option<Message> {
-        let (storage, body) = (restored(disk).identity?.1, Body::hello());
-        Some(Message {
-            storage,
-            epoch: Some(0),
-            body,
-        })
-    }
 }
 
 crate::voter_suite::tests!(Three);
@@ -199,7 +190,6 @@ fn a_late_founder_does_not_wait_for_one_that_was_replaced() {
     assert_first(&mut cluster, 3, "second");
 }
 
-/// A node of 0.1.6 decodes these bytes, and ignores the message.
 #[test]
 fn an_introduction_has_its_golden_bytes() {
     let cluster = started(three(), &[1, 2]);

@@ -42,7 +42,7 @@ const RECORDS: &str = r#"
 
 #[test]
 fn a_message_keeps_its_header_for_serde() {
-    let (storage, body) = (StorageId(1), Body::hello());
+    let (storage, body) = (StorageId(1), Body::Ask);
     let json = serde_json::to_string(&Message { storage, body }).unwrap();
     assert!(json.starts_with(r#"{"generation":1,"body":"#), "{json}");
 }
@@ -53,7 +53,6 @@ fn messages_and_records_have_their_golden_bytes() {
     for (body, bytes) in assert_table(BODIES, 11) {
         assert_golden(&Message { storage, body }, &format!("#1 {bytes}"));
     }
-    assert_golden(&Body::hello(), "04 #0 #0");
     assert_table::<Record>(RECORDS, 8);
 }
 

@@ -70,18 +70,6 @@ impl Voters for Three {
     fn is_introduction(message: &Message) -> bool {
         matches!(&message.body, Body::Promise { vote: Some(vote), .. } if vote.value.id.client == 0)
     }
-
-    fn hello(disk: &Self::Disk) -> Option<Message> {
-        let Record::Storage {
-            generation: storage,
-            ..
-        } = disk.records()[0]
-        else {
-            unreachable!("a storage begins with its id")
-        };
-        let body = Body::hello();
-        Some(Message { storage, body })
-    }
 }
 
 crate::voter_suite::tests!(Three);
@@ -140,7 +128,6 @@ fn an_older_copy_of_a_proposer_only_learns() {
     assert_first(&mut cluster, 4, "second");
 }
 
-/// A node of 0.1.6 decodes these bytes, and drops the message.
 #[test]
 fn an_introduction_has_its_golden_bytes() {
     let cluster = started(three(), &[1, 2]);

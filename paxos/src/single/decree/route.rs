@@ -228,7 +228,6 @@ impl Decree {
         let votes = config.position(from).is_some();
         let proposes = |ballot: Ballot| ballot.proposer == from && config.proposers.contains(&from);
         match body {
-            _ if body == Body::hello() => node.guard.excuse(from),
             Body::Prepare { ballot } | Body::Accept { ballot, .. } | Body::Any { ballot }
                 if self.acceptor.is_some() && proposes(ballot) =>
             {

@@ -354,7 +354,7 @@ pub(crate) fn announce(node: &mut (impl Identified + ?Sized)) {
 }
 
 /// Ends the wait of `node` for a founder that has recorded its storage.
-pub(super) fn count_founder(node: &mut (impl Identified + ?Sized), founder: NodeId) {
+fn count_founder(node: &mut (impl Identified + ?Sized), founder: NodeId) {
     let identity = node.identity_mut();
     identity.founding.missing.retain(|id| *id != founder);
     if identity.stored.awaits_founders && identity.founding.missing.is_empty() {

@@ -13,7 +13,6 @@ use alloc::vec::Vec;
 
 use bytes::{Bytes, BytesMut};
 
-use super::exchange::count_founder;
 use super::{
     Founding, Identified, Identity, IdentityEvent, IdentityRules, IdentitySource, Introduction,
     RENEWAL, StorageRule, StoredIdentity, announce,
@@ -33,8 +32,6 @@ pub struct StartMarkers(StoredIdentity);
 pub struct StorageGuard {
     identity: Identity,
     linked: Vec<NodeId>,
-    /// The peers that run 0.1.6.
-    excused: Vec<NodeId>,
     /// Whether the node has written since its latest start.
     has_written: bool,
     /// The earliest time of the next start.
@@ -85,7 +82,6 @@ impl StorageGuard {
         let mut guard = Self {
             identity: Identity::resume(node, source, seed, storage, known, first),
             linked: Vec::new(),
-            excused: Vec::new(),
             has_written: false,
             renewal: Instant::START,
             actions: VecDeque::new(),
@@ -104,21 +100,10 @@ impl StorageGuard {
     /// `is_empty` or still waits. A list without this node ends the wait.
     pub fn await_founders(&mut self, founders: &[NodeId], is_empty: bool) {
         let waited = self.identity.stored.awaits_founders;
-        let mut founders = founders.to_vec();
-        founders.retain(|node| !self.excused.contains(node));
         self.identity.founding = Founding::default();
-        self.identity = self.identity.clone().founded_by(&founders, is_empty);
+        self.identity = self.identity.clone().founded_by(founders, is_empty);
         if waited != self.identity.stored.awaits_founders {
             self.write_identity();
-        }
-    }
-
-    /// Ends the wait for a founder that has greeted as a node of 0.1.6. It records each storage that it meets, but never
-    /// says so.
-    pub fn excuse(&mut self, peer: NodeId) {
-        if !self.identity.is_silent() && !self.excused.contains(&peer) {
-            self.excused.push(peer);
-            count_founder(self, peer);
         }
     }
 

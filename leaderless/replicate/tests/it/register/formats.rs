@@ -104,7 +104,6 @@ fn records_keep_their_bytes() {
     assert_eq!(Record::KIND, "abd 1");
 }
 
-/// A node of 0.1.6 decodes the message as an answer to ticket 0, and ignores it.
 #[test]
 fn start_markers_keep_their_bytes() {
     let mut cluster = empty(ReadWriteQuorums::majority([n(1), n(2)]).unwrap());

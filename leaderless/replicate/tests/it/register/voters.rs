@@ -37,10 +37,6 @@ impl Voters for Settings {
     fn is_introduction(message: &Message) -> bool {
         format!("{message:?}").contains("Answer((0, ")
     }
-
-    fn hello(_: &Self::Disk) -> Option<Message> {
-        None
-    }
 }
 
 suite::tests!(Settings);
