@@ -133,13 +133,6 @@ pub enum ChangeError {
         /// The number of members.
         members: usize,
     },
-    /// At the time of the request, this node ran a release that stores no list of members, or had
-    /// been down since it did.
-    #[error(
-        "{0} had not joined with a release that stores the members when the change was asked for; \
-         make sure that it is upgraded and running, and then ask again"
-    )]
-    NotUpgraded(NodeId),
     /// Another change has come first, or has replaced this one before its end.
     #[error("another change has overtaken this one; look at the members, and ask again if needed")]
     Overtaken,

@@ -169,7 +169,7 @@ impl Server {
         let is_last = self.members.borrow().layout.digest() == wanted;
         let own = status.refusal.filter(|_| is_last);
         status.refusal = own.or(Some(ChangeError::Overtaken));
-        self.refusal(&status)
+        refusal(&status)
     }
 
     /// Asks for a change as [`change_members`](Self::change_members) does, and does not wait. The
@@ -219,7 +219,7 @@ impl Server {
         let status = self.wait_until(limit, has_ended).await?;
         self.has_asked.fetch_and(!has_asked, Relaxed);
         if is_refused(&status) {
-            return self.refusal(&status);
+            return refusal(&status);
         }
         self.was_ready.store(true, Relaxed);
         (!is_removed(&status)).ok_or(ServerError::Removed)
@@ -248,7 +248,7 @@ impl Server {
         let has_ended = |it: &Status| it.may_stop || it.refusal.is_some() && stays(it);
         let status = self.wait_until(limit, has_ended).await?;
         if !status.may_stop {
-            self.refusal(&status)?;
+            refusal(&status)?;
         }
         self.shutdown().await
     }
@@ -283,11 +283,6 @@ impl Server {
         });
     }
 
-    fn refusal(&self, status: &Status) -> Result<(), ServerError> {
-        let why = self.book.borrow().refusal(status);
-        why.map_or(Ok(()), |why| Err(ServerError::Refused(why)))
-    }
-
     async fn wait_until(
         &self,
         limit: Duration,
@@ -318,4 +313,9 @@ impl Server {
             }
         }
     }
+}
+
+fn refusal(status: &Status) -> Result<(), ServerError> {
+    let refused = |why: ChangeError| Err(ServerError::Refused(alloc::format!("{why}")));
+    status.refusal.map_or(Ok(()), refused)
 }

@@ -11,7 +11,7 @@
 //! than its sender had**, on which the safety of a [change](super::change) rests.
 //!
 //! Nodes that began without a stored list have data and no key. They open links to the members of
-//! their settings, also to those that send no introduction, and found the cluster once all do.
+//! their settings, and found the cluster once all of them run.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -71,7 +71,7 @@ pub(super) fn advance(node: &mut Node, identity: &Identity) {
             let (list, is_related) = (Box::new(node.list.clone()), peer.is_related);
             due.push((id, Body::Members { list, is_related }));
         }
-        let is_same = peer.key == Some(key) || key == 0 && peer.is_old();
+        let is_same = peer.key == Some(key);
         if is_same && !peer.is_greeted && (key != 0 || has_past || peer.has_greeted) {
             peer.is_greeted = true;
             due.push((id, GREETING));

@@ -112,22 +112,15 @@ impl Changes {
         if wish.is(&node.list.current) {
             return None;
         }
-        // Nodes that serve without a stored list cannot change it safely. One that is still
-        // learning the list of the others may go on.
+        self.wish = Some(wish.clone());
+        // Nodes that serve without a stored list cannot change it safely, so the wish waits for the
+        // founding. One that is still learning the list of the others may go on.
         let serves = node.stored.blank.len() < 256 && node.has_all_copies();
-        let holds_up = |id: &&NodeId| match node.peers.get(*id) {
-            Some(peer) => {
-                let exchange = node.exchanges.get(*id);
-                peer.is_old() && exchange.is_some_and(|it| it.layout == node.layout)
-            }
-            None => **id != node.config.id && node.waits_until.is_none(),
-        };
-        let listed = &node.list.current.layout.listed;
-        if let Some(id) = listed.iter().find(holds_up).filter(|_| serves) {
-            self.refusal = Some(ChangeError::NotUpgraded(*id));
+        let is_down = |id: &NodeId| *id != node.config.id && !node.peers.contains_key(id);
+        let lacks_member = node.list.current.layout.listed.iter().any(is_down);
+        if serves && lacks_member && node.waits_until.is_none() {
             return None;
         }
-        self.wish = Some(wish.clone());
         Some(List::unfounded(wish))
     }
 
@@ -225,7 +218,6 @@ impl Changes {
         let Some(wish) = self.wish.as_ref().filter(|_| node.list.is_founded()) else {
             return;
         };
-        let is_old = |id: &&NodeId| node.peers.get(*id).is_some_and(|peer| peer.is_old());
         if wish.is(node.list.target()) {
             // An open proposal may be an earlier wish, which this one must then undo.
             self.has_begun |= vote.proposal.is_none();
@@ -239,8 +231,6 @@ impl Changes {
                 copies: wish.counts.copies.into(),
                 members: wish.layout.members().len(),
             });
-        } else if let Some(id) = wish.layout.listed.iter().find(is_old) {
-            self.refuse(ChangeError::NotUpgraded(*id));
         }
     }
 
@@ -282,11 +272,7 @@ impl Changes {
             let has_same = |id: &NodeId| node.report_of(*id).is_some_and(|it| it.target == target);
             let is_due = node.has_all_copies() && (self.is_used || layout.listed.len() > 1);
             let key = mix(node.config.random, node.config.id.0) | 1;
-            // A node that only coordinates would lose its links if it ran a release without lists.
-            let is_common = match node.has_past() {
-                true => layout.listed.iter().all(has_same),
-                false => layout.members().iter().all(has_same),
-            };
+            let is_common = layout.members().iter().all(has_same);
             return (is_due && is_common).then(|| List {
                 key,
                 ..list.ended()

@@ -19,7 +19,6 @@ use alloc::vec::Vec;
 use synod_core::NodeId;
 use synod_quorum::NodeSet;
 
-use super::links::Peer;
 use super::node::Node;
 use super::planted::planted;
 use super::record::Change;
@@ -68,8 +67,7 @@ pub(super) fn awaited(
     } else if needed.is_empty() && node.stored.blank.contains(&partition) {
         let has_had_it = |id: &NodeId| {
             let report = node.report_of(*id);
-            let is_old = node.peers.get(id).is_some_and(Peer::is_old);
-            let has_had_it = is_old || report.is_some_and(|it| !it.blank.contains(&partition));
+            let has_had_it = report.is_some_and(|it| !it.blank.contains(&partition));
             has_had_it && node.links.contains_key(id) || node.given_up.contains(id)
         };
         if !current.replicas(partition).iter().any(has_had_it) {

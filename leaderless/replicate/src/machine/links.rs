@@ -76,11 +76,6 @@ impl Peer {
             is_shut: false,
         }
     }
-
-    /// Returns whether the peer runs a release without lists of members.
-    pub(super) const fn is_old(&self) -> bool {
-        self.has_greeted && self.key.is_none()
-    }
 }
 
 impl Link {

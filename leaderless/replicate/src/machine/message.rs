@@ -22,9 +22,6 @@ pub(super) const GREETING: Body = Body::Busy { ticket: Ticket(0) };
 /// The tag of a message with several bodies. A single body stands for itself.
 const BATCH: u8 = 13;
 
-/// The first version of the protocol in which nodes have lists of members.
-const LISTS_SINCE: u16 = 7;
-
 /// A message between nodes.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub struct Message {
@@ -267,13 +264,6 @@ impl Encode for Message {
         }
         BATCH.encode(out);
         self.bodies.encode(out);
-    }
-
-    fn since_protocol(&self) -> u16 {
-        match self.bodies[..] {
-            [Body::Introduction { .. }] => LISTS_SINCE,
-            _ => 1,
-        }
     }
 }
 

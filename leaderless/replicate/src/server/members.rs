@@ -10,7 +10,7 @@ use synod_core::NodeId;
 use synod_hashring::KeyHash;
 
 use super::error::ServerError;
-use crate::error::{ChangeError, Names};
+use crate::error::Names;
 use crate::layout::Layout;
 use crate::machine::Status;
 
@@ -113,14 +113,6 @@ impl Members {
             book.addresses.extend(stored.addresses);
         }
         book
-    }
-
-    pub(super) fn refusal(&self, status: &Status) -> Option<String> {
-        let why = status.refusal?.to_string();
-        Some(match status.refusal? {
-            ChangeError::NotUpgraded(id) => why.replace(&id.to_string(), &self.names.of(id)),
-            _ => why,
-        })
     }
 
     /// Returns what keeps a node from being healthy, or `None`.

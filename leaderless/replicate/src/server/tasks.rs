@@ -89,7 +89,7 @@ pub(super) async fn report(
         };
         task.attempted(clock.now(), &complaint.map_or(Ok(()), Err));
         if core::mem::replace(&mut refusal, status.refusal) != refusal
-            && let Some(why) = members.borrow().refusal(&status)
+            && let Some(why) = status.refusal
         {
             task.incident(clock.now(), "refused_change", why);
         }

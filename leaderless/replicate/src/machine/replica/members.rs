@@ -116,14 +116,6 @@ impl Replica {
         }
         let stored = Box::new(list.clone());
         self.node.record(Change::Members { list: stored });
-
-        // All members have founded the cluster, so a peer without lists is none of them.
-        let mut old = Vec::new();
-        for (id, peer) in &mut self.node.peers {
-            peer.is_shut |= peer.is_old();
-            old.extend(peer.is_old().then_some(*id));
-        }
-        old.into_iter().for_each(|id| self.close(now, id));
         self.use_list(now, list);
     }
 

@@ -1,6 +1,5 @@
 //! Nodes that are not listed, namesakes, nodes without a stored list, and lost partitions.
 
-use synod_replicate::ChangeError;
 use synod_testkit::texts::assert_fails;
 
 use super::moving::keys;
@@ -25,25 +24,6 @@ fn without_lists(disk: &Journal<Record>) -> Journal<Record> {
         synod_sim::Disk::apply(&mut older, record.clone()).unwrap();
     }
     older
-}
-
-/// Makes a node look like one of such a release, which neither gets nor sends an introduction.
-fn make_old(shop: &mut Shop, id: u64) {
-    let is_new = |message: &Message| message.since_protocol() > 1;
-    shop.passes = Some(Rc::new(move |it| {
-        it.from != n(id) && it.to != n(id) || !is_new(&it.message)
-    }));
-}
-
-/// Links a node that [`make_old`] has changed. It would greet at once.
-fn link_old(shop: &mut Shop, id: u64) {
-    shop.connect_to_all(id);
-    let greeting: Message =
-        synod_core::Decode::decode_all([&[12][..], &[0; 8]].concat().into()).unwrap();
-    for peer in shop.running().into_iter().filter(|peer| *peer != n(id)) {
-        shop.forge(id, peer, greeting.clone());
-    }
-    shop.settle();
 }
 
 #[test]
@@ -183,63 +163,20 @@ fn a_founding_that_is_interrupted_at_any_point_ends_in_one_cluster() {
 }
 
 #[test]
-fn a_cluster_without_lists_serves_during_its_upgrade_and_changes_only_afterwards() {
-    let mut shop = upgraded();
-    make_old(&mut shop, 3);
-    (1..=3).for_each(|id| shop.restart(id));
-    shop.sent.clear();
-    link_old(&mut shop, 3);
-    // An emptied node fills from an old and a new one.
-    shop.start(2, Journal::default());
-    link_old(&mut shop, 3);
-    assert_eq!((shop.status(2).filling, shop.local(2, "k").len()), (0, 1));
-    shop.create(3, "other", "b");
-    shop.restart(4);
-    shop.ask(1, 1..=4);
-    assert_eq!(shop.status(1).refusal, Some(ChangeError::NotUpgraded(n(3))));
-    assert_eq!(texts(&shop.read(1, "other")), ["b"]);
-    let mut to_old = shop.sent.iter().filter(|it| it.to == n(3));
-    assert!(!to_old.any(|it| is("Members", it) || is("Report", it)));
-
-    shop.heal();
-    shop.restart(3);
-    shop.settle();
-    assert_eq!([1, 2, 3].map(|id| shop.status(id).list), [1; 3]);
-    shop.ask(1, 1..=4);
-    assert_eq!(texts(&shop.read(4, "k")), ["a"]);
-}
-
-#[test]
-fn a_node_that_only_coordinates_may_be_the_last_to_upgrade() {
-    let mut shop = upgraded();
-    shop.protocol.layout = layout(1..=3).with_coordinators([n(4)]);
-    make_old(&mut shop, 4);
-    (1..=3).for_each(|id| shop.restart(id));
-    shop.run(ROUNDS);
-    shop.restart(4);
-    link_old(&mut shop, 4);
-    assert_eq!(texts(&shop.read(4, "k")), ["a"]);
-    shop.ask(1, 1..=3);
-    assert_eq!(shop.status(1).refusal, Some(ChangeError::NotUpgraded(n(4))));
-
-    shop.heal();
-    shop.restart(4);
-    shop.run(ROUNDS);
-    assert_eq!([1, 2, 3, 4].map(|id| shop.status(id).list), [1; 4]);
-    assert_eq!(texts(&shop.read(4, "k")), ["a"]);
-}
-
-#[test]
 fn a_member_that_is_down_since_before_the_upgrade_holds_up_changes_and_no_requests() {
     let mut shop = upgraded();
     (1..=2).for_each(|id| shop.restart(id));
     shop.run(ROUNDS);
+    shop.restart(4);
     shop.ask(1, [1, 2, 4]);
-    assert_eq!(shop.status(1).refusal, Some(ChangeError::NotUpgraded(n(3))));
+    let status = shop.status(1);
+    assert_eq!((status.list, status.refusal), (0, None));
+    assert_eq!(status.unreachable, [n(3)]);
     assert_eq!(texts(&shop.read(1, "k")), ["a"]);
     shop.start(3, Journal::default());
     shop.run(ROUNDS);
-    assert_eq!((shop.status(3).list, shop.local(3, "k").len()), (1, 1));
+    assert_eq!(shop.status(1).layout, Some(layout([1, 2, 4])));
+    assert_eq!(shop.local(4, "k"), ["a"]);
 }
 
 #[test]
