@@ -157,8 +157,8 @@ impl<S: Api> Context<S> {
     /// cluster, so a client cannot compute it. The log, the snapshots and the backups have that
     /// secret.
     ///
-    /// The secret is missing in a context from [`new`](Self::new), and as long as a member runs a
-    /// release without it.
+    /// The secret is missing in a context from [`new`](Self::new), and as long as a member has a
+    /// state over bytes.
     pub fn random(&mut self) -> u64 {
         self.step.draws += 1;
         let input = ((self.step.index, self.step.unix_ms), self.step.draws).to_bytes();

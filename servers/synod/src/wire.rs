@@ -22,7 +22,7 @@ use crate::verification::Verification;
 
 pub(crate) use framed::{Framed, MAX_PAYLOAD, SMALL};
 pub(crate) use keep_alive::{KeepAlive, SLOW_QUERY, STILL_RUNNING};
-pub(crate) use kinds::{Message, UPGRADE_MEMBER, UPGRADE_MEMBERS};
+pub(crate) use kinds::Message;
 pub(crate) use watchdog::Watchdog;
 
 /// How long a server waits for a change before it answers a watch with `Busy`.

@@ -335,12 +335,9 @@ impl Admin {
         entry.is_running
             && match self.status(entry.node.0).await {
                 Ok(_) | Err(AdminError::Unlisted(_)) => true,
-                // `Server::admin` cannot ask a node that waits to be added, or an older release.
+                // `Server::admin` cannot ask a node that waits to be added.
                 Err(AdminError::Unreachable { error, .. }) => {
-                    matches!(
-                        error.kind(),
-                        ErrorKind::NotConnected | ErrorKind::Unsupported
-                    )
+                    error.kind() == ErrorKind::NotConnected
                 }
                 Err(_) => false,
             }

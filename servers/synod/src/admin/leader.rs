@@ -32,10 +32,6 @@ impl Leader<'_> {
         let (mut until, mut within) = (self.until.min(runtime.now() + ELECTION), SURVEY);
         loop {
             let found = best_informed(self.nodes, within).await;
-            let leader = found.as_ref().ok().filter(|it| !it.is_leader());
-            if let Some(error) = leader.and_then(|it| self.nodes.unsupported(it.leader?)) {
-                return Err(error);
-            }
             let error = match found {
                 Ok(status) if status.is_leader() => return Ok(status),
                 Ok(NodeStatus {

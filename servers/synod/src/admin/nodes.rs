@@ -206,14 +206,6 @@ impl Nodes {
         input.map_err(|error| unreachable(&address, error))
     }
 
-    /// Returns the error of a node whose release cannot serve this client.
-    pub(super) fn unsupported(&self, node: NodeId) -> Option<AdminError> {
-        let error = self.blame(node, AdminError::AllFailed(Vec::new()));
-        let kind = io::ErrorKind::Unsupported;
-        matches!(&error, AdminError::Unreachable { error, .. } if error.kind() == kind)
-            .then_some(error)
-    }
-
     /// Narrows the failure of all addresses to that of one node, if it has an address.
     pub(super) fn blame(&self, node: NodeId, error: AdminError) -> AdminError {
         let address = self.address(node);

@@ -1,7 +1,7 @@
 //! Opens a connection, and asks the server which node of which cluster it is.
 
 use std::io;
-use std::io::ErrorKind::{HostUnreachable, NotConnected, Unsupported};
+use std::io::ErrorKind::{HostUnreachable, NotConnected};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
@@ -230,7 +230,7 @@ fn unexpected(response: io::Result<Response>) -> io::Error {
         Ok(Response::Refused(_, why)) => return io::Error::other(why),
         Ok(_) => "an unexpected response".into(),
         // These come from the network, and not from a server that speaks another protocol.
-        Err(error) if matches!(error.kind(), HostUnreachable | NotConnected | Unsupported) => {
+        Err(error) if matches!(error.kind(), HostUnreachable | NotConnected) => {
             return error;
         }
         Err(error) => error.to_string(),

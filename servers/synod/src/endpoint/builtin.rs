@@ -13,7 +13,7 @@ use crate::builtin::{BuiltIn, Restore, ServiceControl, starting_time};
 use crate::failure::{Failure, FailureKind};
 use crate::membership::{FORMAT_2, without_service};
 use crate::runtime::{fresh_seed, lock};
-use crate::wire::{ATTEMPT, SLOW_SYNCS, UPGRADE_MEMBERS};
+use crate::wire::{ATTEMPT, SLOW_SYNCS};
 
 /// Makes a service ready for a request, or returns the answer to that request.
 pub(crate) async fn open(
@@ -74,7 +74,8 @@ fn obstacle(gate: &Gate, service: BuiltIn) -> Option<Failure> {
     }
     let members = without_service(&lock(&gate.lifecycle).contacts, service)?;
     Some(FailureKind::NeedsUpgrade.with(format!(
-        "the service `{service}` starts when all members have it turned on; {UPGRADE_MEMBERS}: {}",
+        "the service `{service}` starts when all members have it turned on; upgrade, start \
+         or remove these members: {}",
         members.join(", ")
     )))
 }

@@ -26,7 +26,7 @@ use crate::membership::{
 };
 use crate::runtime::{Runtime, lock};
 use crate::secret::Secret;
-use crate::wire::{ATTEMPT, SLOW_SYNCS, UPGRADE_MEMBER, UPGRADE_MEMBERS};
+use crate::wire::{ATTEMPT, SLOW_SYNCS};
 
 /// The time in which a node learns the release of a peer that has just restarted.
 pub(super) const GOSSIP: Duration = Duration::from_millis(250);
@@ -62,9 +62,8 @@ pub(crate) struct Gate {
     pub(crate) time_deadline: OnceLock<Instant>,
     /// The builds of the members that this node has last put into the log.
     pub(crate) proposed_builds: futures::lock::Mutex<Vec<String>>,
-    /// The end of the wait for members whose release is unknown. Its lock lets this node propose one
-    /// secret at a time.
-    pub(crate) secret_deadline: futures::lock::Mutex<Option<Instant>>,
+    /// Lets this node propose one secret at a time.
+    pub(crate) secret_turn: futures::lock::Mutex<()>,
     /// The queue for members of other builds. Each entry belongs to a request under way.
     pub(crate) questions: mpsc::UnboundedSender<Question>,
     pub(crate) doors: Doors,
@@ -199,8 +198,8 @@ impl Gate {
         })
     }
 
-    /// Gives the cluster its secret before an entry that may draw a random number, if all members
-    /// would use it. Returns `false` if no leader has committed the secret.
+    /// Gives the cluster its secret before an entry that may draw a random number, unless a member
+    /// is known not to use it. Returns `false` if no leader has committed the secret.
     pub(crate) async fn settle_secret(&self) -> bool {
         !self.lacks_secret() || Box::pin(self.propose_secret()).await
     }
@@ -209,26 +208,11 @@ impl Gate {
         self.rules.is_typed() && !self.engine.secret.is_set()
     }
 
-    /// | the members | a new cluster | a cluster that has begun |
-    /// |---|---|---|
-    /// | all support the secret | gets it | gets it |
-    /// | one is known to lack the support | does without | does without |
-    /// | one is still unknown after [`GOSSIP`] | gets it, as it gets its version | does without |
     async fn propose_secret(&self) -> bool {
-        let is_opposed = || is_known_without(&lock(&self.lifecycle).contacts, SECRET);
-        let is_unanimous = || without_service(&lock(&self.lifecycle).contacts, SECRET).is_none();
-        if is_opposed() {
-            return true;
-        }
-        let mut turn = self.secret_deadline.lock().await;
-        let deadline = *turn.get_or_insert_with(|| self.runtime.now() + GOSSIP);
-        while !is_unanimous() && self.runtime.now() < deadline {
-            self.runtime.sleep(GOSSIP / 50).await;
-        }
-        // A node that has not caught up would take its cluster for a new one.
-        let is_new = || !self.engine.has_begun() && self.engine.caught_up_to().is_some();
-        let is_allowed = is_unanimous() || is_new() && !is_opposed();
-        if self.engine.secret.is_set() || !is_allowed {
+        let _turn = self.secret_turn.lock().await;
+        // A state over bytes ignores the secret, so its digests would differ from then on.
+        if self.engine.secret.is_set() || is_known_without(&lock(&self.lifecycle).contacts, SECRET)
+        {
             return true;
         }
         // A witness never learns the secret, and would propose one for each request.
@@ -268,7 +252,7 @@ impl Gate {
         let builds = self.other_builds();
         if builds.values().any(Option::is_some) && self.rules.reading(command) == failure(&why) {
             return FailureKind::NeedsUpgrade.with(format!(
-                "{why}; if this server has the earlier release, {UPGRADE_MEMBER}"
+                "{why}; if this server has the earlier release, upgrade or remove it"
             ));
         }
         why.into()
@@ -317,14 +301,14 @@ impl Gate {
                 .join(", ");
             return Some(FailureKind::NeedsUpgrade.with(format!(
                 "the command needs version {since} of the application, and the cluster has version {cluster}; \
-                 {UPGRADE_MEMBERS}: {earlier}"
+                 upgrade, start or remove these members: {earlier}"
             )));
         }
         // The announcement also speaks for a member that is down, and so cannot be asked.
         let name = variant(command).filter(|_| !self.rules.release.variants().is_empty())?;
         let member = lock(&self.lifecycle).contacts.without_command(name)?;
         Some(FailureKind::NeedsUpgrade.with(format!(
-            "{member} does not know the command `{name}`; {UPGRADE_MEMBER}"
+            "{member} does not know the command `{name}`; upgrade or remove it"
         )))
     }
 

@@ -15,14 +15,7 @@ use synod_core::{Decode, DecodeError, Encode, GroupId, Refusal};
 use super::{Request, Response};
 use crate::failure::{Failure, FailureKind};
 
-// Release 0.1.6 sends no kind, and its clients look for these phrases. The stores and limits of
-// both releases wait after such a refusal, and give up after any other.
-pub(crate) const UPGRADE_MEMBER: &str = "upgrade or remove it";
-pub(crate) const UPGRADE_MEMBERS: &str = "upgrade, start or remove these members";
-const DISK_FULL: &str =
-    "the disk is full: commands are refused until an operator makes room, and reads go on";
-
-/// The header of a request, and of a response of release 0.1.6.
+/// The header of a request.
 const NO_KIND: GroupId = GroupId(0);
 
 const MARK: char = '\0';
@@ -67,36 +60,18 @@ impl Message for Response {
     }
 
     fn read(header: GroupId, body: Bytes) -> Result<Self, DecodeError> {
-        let kind = |why: &str| match u8::try_from(header.0) {
-            _ if header == NO_KIND => released_kind(why),
-            code => code.map_or(FailureKind::Other, FailureKind::of_code),
-        };
-        let mark = |response: &mut ClientResponse| {
-            if let ClientAnswer::Refused(why) = &response.answer {
-                response.answer = kind(why).with(why).into();
-            }
-        };
+        let kind = u8::try_from(header.0).map_or(FailureKind::Other, FailureKind::of_code);
         let mut response = Self::decode_all(body)?;
         match &mut response {
-            Self::Refused(_, failure) => failure.kind = kind(&failure.why),
-            Self::Call(one) => mark(one),
-            Self::Many(_, all) if header == NO_KIND => all.iter_mut().flatten().for_each(mark),
+            Self::Refused(_, failure) => failure.kind = kind,
+            Self::Call(one) => {
+                if let ClientAnswer::Refused(why) = &one.answer {
+                    one.answer = kind.with(why).into();
+                }
+            }
             _ => {}
         }
         Ok(response)
-    }
-}
-
-/// Returns the kind of a refusal by a server of release 0.1.6. That server puts a text of the
-/// application into quotation marks if it has one of the phrases.
-fn released_kind(why: &str) -> FailureKind {
-    let own = why.rsplit('"').next().unwrap_or(why);
-    if own == DISK_FULL {
-        FailureKind::DiskFull
-    } else if own.contains(UPGRADE_MEMBER) || own.contains(UPGRADE_MEMBERS) {
-        FailureKind::NeedsUpgrade
-    } else {
-        FailureKind::Other
     }
 }
 
@@ -177,7 +152,7 @@ mod tests {
     #[test]
     fn a_kind_arrives_with_any_wording_and_a_released_client_gets_the_bare_text() {
         for kind in FailureKind::ALL {
-            for why in ["new words", "", DISK_FULL, UPGRADE_MEMBER, "\x006\0a mark"] {
+            for why in ["new words", "", "\x006\0a mark"] {
                 let failure = kind.with(why);
                 let call = Response::Call(to_call(failure.clone().into()));
                 let both = [call, Response::Refused(None, failure.clone())];
@@ -194,7 +169,7 @@ mod tests {
 
     #[test]
     fn the_kinds_keep_their_codes_and_that_of_a_later_release_is_other() {
-        let [_, refusal] = plain(UPGRADE_MEMBER);
+        let [_, refusal] = plain("no");
         let kinds = Vec::from_iter((1..=11).map(|code| received(frame(code, &refusal)).kind));
         assert_eq!(
             format!("{kinds:?}"),
@@ -205,40 +180,10 @@ mod tests {
     }
 
     #[test]
-    fn the_refusals_of_a_released_server_that_pass_are_recognised() {
-        use FailureKind::{DiskFull, NeedsUpgrade, Other};
-        for (why, kind) in [
-            (DISK_FULL, DiskFull),
-            (
-                "b does not know the command `A`; upgrade or remove it",
-                NeedsUpgrade,
-            ),
-            (
-                "it needs version 2; upgrade, start or remove these members: a, b",
-                NeedsUpgrade,
-            ),
-            (
-                r#"no "A"; if this server has the earlier release, upgrade or remove it"#,
-                NeedsUpgrade,
-            ),
-            (r#""the plan has expired: \"upgrade or remove it\"""#, Other),
-            (&format!("{DISK_FULL:?}"), Other),
-            ("\x006\0a mark", Other),
-        ] {
-            let call = to_call(ClientAnswer::Refused(why.into()));
-            let many = Response::Many(RequestId(0), vec![Some(call)]);
-            for response in plain(why).iter().chain([&many]) {
-                assert_eq!(received(frame(0, response)), kind.with(why));
-            }
-        }
-    }
-
-    #[test]
-    fn a_full_disk_has_its_kind_and_the_words_that_released_clients_read() {
+    fn a_full_disk_has_its_kind() {
         let ClientAnswer::Refused(why) = Refusal::StorageFull.into() else {
             panic!("it is final");
         };
-        assert_eq!(why, DISK_FULL);
         assert_eq!(RequestError::of_refusal(&why).kind(), FailureKind::DiskFull);
     }
 }

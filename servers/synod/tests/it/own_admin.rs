@@ -1,19 +1,14 @@
 //! `Server::admin`, on nodes that accept no clients.
 
-use std::io;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use futures::future::{join_all, ready};
-use futures::stream::try_unfold;
-use futures::{AsyncReadExt as _, AsyncWriteExt as _, SinkExt as _};
-use synod::bytes::Bytes;
-use synod::node::stream::{BoxStream, Incoming, Network, byte_stream};
+use futures::future::join_all;
 use synod::test::MemoryCluster;
-use synod::{FailureKind, NodeId, Protocol, ReadLevel, Role, Server, ServerBuilder};
+use synod::{FailureKind, Protocol, ReadLevel, Role, Server, ServerBuilder};
 use synod_testkit::wait::eventually;
 use tempfile::TempDir;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 use crate::support::{
     Counters, PATIENCE, Site, all_founded, as_voter, assert_members, assert_says, id, index_of,
@@ -229,52 +224,6 @@ async fn a_recovery_reports_its_risks_in_one_line() {
         !report.contains("; -") && !report.contains('\n'),
         "{report}"
     );
-}
-
-/// A network on which no other node can read a request for an operation.
-struct OlderPeers<N>(N);
-
-#[async_trait::async_trait]
-impl<N: Network> Network for OlderPeers<N> {
-    async fn connect(&self, peer: NodeId, address: &str) -> io::Result<BoxStream> {
-        let (reader, writer) = self.0.connect(peer, address).await?.split();
-        let incoming = try_unfold(reader, async |mut reader| {
-            let mut chunk = vec![0; 1 << 10];
-            let len = reader.read(&mut chunk).await?;
-            Ok((len > 0).then(|| (Bytes::from(chunk).slice(..len), reader)))
-        });
-        let outgoing = writer.into_sink().with(|chunk: Bytes| {
-            let mut chunk = chunk.to_vec();
-            if let Some(at) = chunk.windows(11).position(|it| it == b"operation 1") {
-                chunk[at] = b'?';
-            }
-            ready(io::Result::Ok(chunk))
-        });
-        Ok(byte_stream(incoming, outgoing))
-    }
-
-    async fn accept(&self) -> io::Result<Incoming> {
-        self.0.accept().await
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_leader_of_an_older_release_is_named_at_once() {
-    let peers = Peers::new(Protocol::Raft);
-    let node = |k| (peers.node(k)).peer_network(OlderPeers(peers.cluster.network(k)));
-    let servers = join_all((1..=3).map(|k| serve(node(k)))).await;
-    all_founded(&servers).await;
-    let (leader, follower) = leader_and_follower(&servers).await;
-    let (admin, began) = (servers[follower].admin(), Instant::now());
-
-    let older = name(leader as u64 + 1);
-    let why = format!("{older} runs a release of synod without `Server::admin`");
-    assert_says(admin.remove(id(&servers[follower])).await, &why);
-    assert!(began.elapsed() < Duration::from_secs(1));
-    // A backup needs no other node.
-    let file = peers.root.path().join("backup");
-    admin.backup(file).await.unwrap();
-    stop_all(&servers).await;
 }
 
 #[tokio::test]

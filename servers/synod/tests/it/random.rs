@@ -100,7 +100,7 @@ async fn a_node_that_starts_from_a_snapshot_or_a_backup_has_the_secret() {
     assert_eq!(guessed(&drawn(&server).await), [false; 2]);
 }
 
-/// Like a node of 0.1.6, a state over bytes does not announce that it uses the secret.
+/// A state over bytes does not announce that it uses the secret.
 #[tokio::test(start_paused = true)]
 async fn the_secret_waits_for_all_members_and_earlier_entries_replay_without_it() {
     let cluster = MemoryCluster::new(3);

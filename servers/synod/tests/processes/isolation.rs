@@ -223,23 +223,6 @@ async fn of_two_replicas_beside_a_witness_the_leader_serves() {
     assert_eq!(patient(&servers[1]).submit(()).await.unwrap(), "2 lb");
 }
 
-/// Like a node of 0.1.6, a state over bytes does not announce that it uses the secret.
-#[tokio::test(start_paused = true)]
-async fn no_tie_is_broken_while_a_member_would_ignore_that() {
-    let cluster = MemoryCluster::new(3);
-    let (first, second, third) = tokio::join!(
-        cluster.node(1).start(shop("lb")),
-        cluster.node(2).start(shop("kg")),
-        cluster.node(3).start_raw(synod::Typed(shop("oz"))),
-    );
-    let (servers, _third) = ([first.unwrap(), second.unwrap()], third.unwrap());
-    all_ready(&servers).await;
-    let admin = cluster.client().build_admin().unwrap();
-    admin.transfer(id(&servers[0])).await.unwrap();
-    find_difference(&admin).await;
-    assert_eq!(serving(&servers).await, [true, true]);
-}
-
 #[tokio::test(start_paused = true)]
 async fn a_node_that_has_missed_a_tie_answers_nothing_until_it_has_ended_the_tie() {
     for (third, after) in [

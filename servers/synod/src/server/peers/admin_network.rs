@@ -58,25 +58,9 @@ impl AdminNetwork {
     /// Begins an operation on a node, and returns its number.
     async fn begin(&self, node: NodeId, operation: Operation) -> io::Result<u64> {
         let number = fresh_seed();
-        let begin = || self.ask(node, PeerRequest::Operation(number, operation.clone()));
-        let is_closed = |it: &io::Error| it.kind() == ErrorKind::ConnectionAborted;
-        let mut begun = begin().await;
-        // An older release closes the connection. Unlike a node that fails, it answers a request
-        // that it knows, and then closes the next connection, too.
-        if begun.as_ref().is_err_and(is_closed) {
-            let known = PeerRequest::Readings(Vec::new()).into_bytes();
-            self.members().exchange(node, known).await?;
-            begun = begin().await;
-        }
-        if begun.as_ref().is_err_and(is_closed) {
-            let why = format!(
-                "node {} runs a release of synod without `Server::admin`; upgrade it, or use \
-                 `ClientBuilder::build_admin`",
-                self.endpoint.label(node)
-            );
-            return Err(io::Error::new(ErrorKind::Unsupported, why));
-        }
-        begun.map(|_| number)
+        self.ask(node, PeerRequest::Operation(number, operation))
+            .await?;
+        Ok(number)
     }
 
     /// Waits for the next bytes of an operation. Also returns whether they are the last ones.
@@ -97,18 +81,15 @@ impl AdminNetwork {
             let why = self.endpoint.hint();
             return Err(io::Error::new(ErrorKind::HostUnreachable, why));
         }
-        let answer = self.members().exchange(node, request.into_bytes()).await?;
+        let members = Members {
+            endpoint: &self.endpoint,
+            links: &*self.links,
+        };
+        let answer = members.exchange(node, request.into_bytes()).await?;
         match Progress::decode_all(answer).map_err(io::Error::other)? {
             Progress::Running(bytes) => Ok((bytes, false)),
             Progress::Ended(bytes) => Ok((bytes, true)),
             Progress::Refused(why) => Err(io::Error::new(ErrorKind::NotConnected, why)),
-        }
-    }
-
-    fn members(&self) -> Members<'_> {
-        Members {
-            endpoint: &self.endpoint,
-            links: &*self.links,
         }
     }
 }

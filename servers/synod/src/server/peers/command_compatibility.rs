@@ -24,7 +24,7 @@ use crate::encoding::reading::disagreement;
 use crate::endpoint::Question;
 use crate::failure::FailureKind;
 use crate::runtime::lock;
-use crate::wire::{ATTEMPT, UPGRADE_MEMBER};
+use crate::wire::ATTEMPT;
 
 /// The size at which an inquiry takes no further command.
 pub(super) const BYTES: usize = 1 << 20;
@@ -153,7 +153,7 @@ async fn ask(members: Members<'_>, silent: &Silent, batch: Vec<Question>) {
             Some(FailureKind::NeedsUpgrade.with(format!(
                 "{member} would read the command differently: {why}; an addition needs `VERSION`, \
                  `since`, and no bytes while it is unused; if a member has the earlier release, \
-                 {UPGRADE_MEMBER}"
+                 upgrade or remove it"
             )))
         });
         _ = question.objection.send(objection);

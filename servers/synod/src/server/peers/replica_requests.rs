@@ -7,7 +7,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::join_all;
 use synod_core::{Clock as _, Decode, LogIndex, NodeId};
-use synod_node::stream::HandshakeError;
 use synod_time::Backoff;
 
 use super::links::Links;
@@ -16,7 +15,6 @@ use crate::durable;
 use crate::endpoint::{Endpoint, Gate};
 use crate::engine::{Control, Part, Transfer};
 use crate::failure::SPARED;
-use crate::membership::{SECRET, is_known_without};
 use crate::runtime::lock;
 use crate::verification::Verification;
 
@@ -70,8 +68,7 @@ impl Members<'_> {
         answer.map_err(|error| error.to_string())
     }
 
-    /// Returns the answer of a node. The error is `NotConnected` without an address for it, and
-    /// `ConnectionAborted` if the connection has ended early.
+    /// Returns the answer of a node. The error is `NotConnected` without an address for it.
     pub(super) async fn exchange(self, node: NodeId, request: Bytes) -> io::Result<Bytes> {
         let gate = &self.endpoint.gate;
         if node == gate.node.node() {
@@ -88,22 +85,15 @@ impl Members<'_> {
         let address = lock(&gate.lifecycle).route(node);
         let unknown = || io::Error::new(ErrorKind::NotConnected, "its address is unknown");
         let address = address.ok_or_else(unknown)?;
-        let (kind, why) = match self.links.inquire(node, &address, request).await {
+        let why = match self.links.inquire(node, &address, request).await {
             Ok((from, answer)) if from == node => return Ok(answer),
-            Ok((from, _)) => (
-                ErrorKind::HostUnreachable,
-                format!("node {} has its address", self.endpoint.label(from)),
-            ),
+            Ok((from, _)) => format!("node {} has its address", self.endpoint.label(from)),
             Err(error) => {
                 let why = error.with_labels(&self.endpoint.operations.peers.wording.labels());
-                let kind = match error {
-                    HandshakeError::Broken(_) => ErrorKind::ConnectionAborted,
-                    _ => ErrorKind::HostUnreachable,
-                };
-                (kind, format!("it is unreachable: {why}"))
+                format!("it is unreachable: {why}")
             }
         };
-        Err(io::Error::new(kind, why))
+        Err(io::Error::new(ErrorKind::HostUnreachable, why))
     }
 }
 
@@ -145,10 +135,6 @@ pub(crate) async fn compare_without(
 /// Returns the node whose state is to serve, if nodes that serve differ and there is no majority.
 /// That is the leader, unless it is a suspect, was not compared, or has found its database damaged.
 fn winner_of_tie(gate: &Gate, found: &Verification) -> Option<NodeId> {
-    // A member of 0.1.6 would ignore the choice, and later fail the check of its replay.
-    if gate.rules.is_typed() && is_known_without(&lock(&gate.lifecycle).contacts, SECRET) {
-        return None;
-    }
     let (own, leader) = (gate.node.node(), gate.node.leader());
     let state = gate.engine.lock();
     let suspects = state.records.suspects();

@@ -93,7 +93,7 @@ pub(super) async fn serve<L: Log>(joined: Joined<L>, in_use: &InUse, ended: Rele
         questions,
         doors: Doors::default(),
         proposed_builds: Vec::new().into(),
-        secret_deadline: None.into(),
+        secret_turn: ().into(),
         rules: parts.rules,
         time_deadline: OnceLock::new(),
         has_time: false.into(),

@@ -270,7 +270,7 @@ fn the_record_of_a_failure_is_in_the_files_when_its_commit_returns() {
 #[tokio::test(start_paused = true)]
 async fn a_new_key_has_a_limit_and_an_earlier_one_stays_writable() {
     let nodes = Nodes::new(1);
-    // This context has no secret, as that of a cluster with a member of an earlier release.
+    // This context has no secret, as that of an entry of 0.1.6.
     let cx = &mut Context::new(LogIndex(1), UNIX_EPOCH);
     let mut tables = nodes.open::<Till<0>>(1).await;
     tables.begin().unwrap();
