@@ -33,6 +33,7 @@ mod ballot;
 pub mod log;
 pub mod register;
 pub mod single;
+mod unpacked;
 
 pub use ballot::Ballot;
 pub use synod_core::machine::Output;

@@ -98,6 +98,7 @@ mod proposer;
 mod record;
 mod recover;
 mod value;
+mod wire;
 
 pub use choice::{Learning, Recovery};
 pub use config::{Config, ConfigBuilder};

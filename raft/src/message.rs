@@ -35,7 +35,7 @@ pub enum Content {
         /// The last position in the candidate's log.
         last: Position,
     },
-    /// The answer to [`RequestVote`](Self::RequestVote), or [`TIMEOUT_NOW`](Self::TIMEOUT_NOW).
+    /// The answer to [`RequestVote`](Self::RequestVote).
     #[cfg_attr(feature = "serde", serde(rename = "Voted"))]
     RequestVoteReply {
         /// Whether this answers a request for a pre-vote.
@@ -135,14 +135,6 @@ pub enum Content {
 }
 
 impl Content {
-    /// The leader's request to start an election at once (dissertation §3.10). It has the form of a
-    /// granted pre-vote for term 0, which no candidate asks for.
-    pub const TIMEOUT_NOW: Self = Self::RequestVoteReply {
-        pre: true,
-        candidacy: Term::START,
-        granted: true,
-    };
-
     /// An acknowledgement of nothing. It only tells the receiver the term of the sender.
     pub(crate) const TERM: Self = Self::AppendAccepted {
         matched: LogIndex::START,

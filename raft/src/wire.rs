@@ -1,7 +1,7 @@
 //! The header of a message, and the messages that travel inside others.
 //!
 //! Those are forwarded proposals with reserved tickets, which
-//! `base/core/src/replication/reserved.rs` lists.
+//! `base/core/src/replication/reserved.rs` lists, and [`Content::TIMEOUT_NOW`].
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -29,12 +29,31 @@ pub struct Message {
     pub body: Content,
 }
 
+/// A received message of Raft.
+pub(crate) enum Unpacked {
+    Content(Content),
+    /// The leader's request to start an election at once (dissertation §3.10).
+    TimeoutNow,
+    Extension(Extension),
+}
+
 impl Content {
-    /// Returns this message, or the one that it carries under a reserved ticket. An extension
-    /// counts as unreadable here: [`to_extension`](Self::to_extension) reads it.
+    /// The form in which `TimeoutNow` travels: a granted pre-vote for term 0, which no candidate
+    /// asks for.
+    pub const TIMEOUT_NOW: Self = Self::RequestVoteReply {
+        pre: true,
+        candidacy: Term::START,
+        granted: true,
+    };
+
+    /// Returns this message, or the one that it carries.
     #[inline(always)]
-    pub(crate) fn unpack(self) -> Decoded<Self> {
+    pub(crate) fn unpack(self) -> Decoded<Unpacked> {
+        if let Some(extension) = self.to_extension() {
+            return Decoded::Protocol(Unpacked::Extension(extension));
+        }
         match self {
+            Self::TIMEOUT_NOW => Decoded::Protocol(Unpacked::TimeoutNow),
             Self::Propose {
                 life,
                 first,
@@ -45,7 +64,7 @@ impl Content {
                 commands,
             }
             .decode(),
-            content => Decoded::Protocol(content),
+            content => Decoded::Protocol(Unpacked::Content(content)),
         }
     }
 
@@ -136,13 +155,17 @@ impl fmt::Debug for Message {
             term,
             body,
         } = self;
-        if let Some(extension) = body.to_extension() {
-            write!(f, "Extension({extension:?})")?;
-        } else if *body == Content::TIMEOUT_NOW {
-            f.write_str("TimeoutNow")?;
-        } else {
-            write!(f, "{:?}", body.clone().unpack())?;
+        let content = body.clone().unpack();
+        write!(f, "{content:?} in {term:?}, from {storage:?}")
+    }
+}
+
+impl fmt::Debug for Unpacked {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Content(content) => content.fmt(f),
+            Self::TimeoutNow => f.write_str("TimeoutNow"),
+            Self::Extension(extension) => write!(f, "Extension({extension:?})"),
         }
-        write!(f, " in {term:?}, from {storage:?}")
     }
 }

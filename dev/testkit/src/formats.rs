@@ -99,6 +99,7 @@ pub fn introduction() -> (Introduction, String) {
             is_final: true,
         }),
         follows: None,
+        asks_for_record: false,
         known: Some(KnownStorage {
             storage: StorageId(8),
             start: StorageStart {

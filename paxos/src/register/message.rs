@@ -3,7 +3,6 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-use bytes::Bytes;
 use synod_core::NodeId;
 use synod_core::machine::StorageId;
 
@@ -11,7 +10,7 @@ use crate::Ballot;
 use crate::register::{Configuration, Key, State, Vote};
 
 /// A message with the sender's storage id and epoch.
-#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[derive(Clone, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Message {
     /// The id of the sender's storage. A node that returns with another storage has lost its
@@ -101,28 +100,6 @@ pub enum Body {
         /// The storage id that the sender knows.
         known: StorageId,
     },
-}
-
-impl Body {
-    /// Returns the message with an introduction: a [`hello`](Self::hello) that has it as the key. A node of 0.1.6
-    /// records the sender's storage, and takes the message for a late answer.
-    pub(crate) const fn introduction(said: Bytes) -> Self {
-        Self::Purged {
-            key: Key::Data(said),
-            ballot: Ballot::START,
-        }
-    }
-
-    /// Returns the introduction in this message.
-    pub(crate) fn as_introduction(&self) -> Option<&Bytes> {
-        match self {
-            Self::Purged {
-                key: Key::Data(said),
-                ballot,
-            } if *ballot == Ballot::START => Some(said),
-            _ => None,
-        }
-    }
 }
 
 /// A proposal.

@@ -132,6 +132,7 @@ mod rescan;
 mod round;
 mod slots;
 mod types;
+mod wire;
 
 pub use config::{Config, ConfigBuilder};
 pub use configuration::{Configuration, Member, Step, StepError};

@@ -1,14 +1,12 @@
 //! Messages between nodes.
 
-use bytes::Bytes;
-use synod_core::NodeId;
 use synod_core::machine::StorageId;
 
 use super::{Value, Vote};
 use crate::Ballot;
 
 /// A message with the id of the sender's storage.
-#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+#[derive(Clone, PartialEq, Eq, Hash)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 pub struct Message {
     /// The id of the sender's storage. A node that returns with another storage has lost its
@@ -84,33 +82,6 @@ pub enum Body {
         /// The storage id that the sender knows.
         known: StorageId,
     },
-}
-
-impl Body {
-    /// Returns the message with an introduction of `sender`: a promise of the sender's own ballot, which no acceptor
-    /// sends. A node of 0.1.6 records the sender's storage, and drops the message.
-    pub(crate) fn introduction(sender: NodeId, said: Bytes) -> Self {
-        let ballot = |round| Ballot {
-            round,
-            proposer: sender,
-        };
-        let vote = Some(Vote {
-            ballot: ballot(1),
-            value: Value::new(0, 0, said),
-        });
-        let ballot = ballot(2);
-        Self::Promise { ballot, vote }
-    }
-
-    /// Returns the introduction in a message of `sender`.
-    pub(crate) fn as_introduction(&self, sender: NodeId) -> Option<&Bytes> {
-        match self {
-            Self::Promise { ballot, vote } if ballot.proposer == sender => {
-                Some(&vote.as_ref()?.value.payload)
-            }
-            _ => None,
-        }
-    }
 }
 
 /// Whether a ballot and, if it is fast, those in which its collisions are recovered are within the

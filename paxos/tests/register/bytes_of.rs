@@ -4,7 +4,7 @@ use proptest::prelude::*;
 use synod_core::machine::StorageId;
 use synod_core::{Decode, Encode};
 use synod_paxos::register::{Body, Configuration, Message, Record};
-use synod_testkit::formats::{assert_golden, assert_reads_back, assert_table};
+use synod_testkit::formats::{assert_reads_back, assert_table};
 
 use super::hand::{Actions, Hand};
 

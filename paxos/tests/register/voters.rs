@@ -3,10 +3,9 @@
 use bytes::Bytes;
 use synod_core::replication::IdentitySource;
 use synod_core::{Instant, Machine, NodeId};
-use synod_paxos::Ballot;
 use synod_paxos::register::planted::Bug;
 use synod_paxos::register::{
-    Body, CasPaxos, Command, Condition, Config, Event, Message, Record, Refusal,
+    CasPaxos, Command, Condition, Config, Event, Message, Record, Refusal,
 };
 use synod_quorum::PaxosQuorums;
 use synod_sim::Journal;
@@ -82,7 +81,7 @@ impl Voters for Three {
     }
 
     fn is_introduction(message: &Message) -> bool {
-        matches!(message.body, Body::Purged { ballot, .. } if ballot == Ballot::START)
+        message.to_introduction().is_some()
     }
 }
 
@@ -191,10 +190,16 @@ fn a_late_founder_does_not_wait_for_one_that_was_replaced() {
 }
 
 #[test]
-fn an_introduction_has_its_golden_bytes() {
+fn an_introduction_has_its_golden_bytes_and_shows_its_own_name() {
     let cluster = started(three(), &[1, 2]);
     let said =
         "2f000000 6590b51547cdd37a #1 01000000 e42a613a440db7ba 00 01 ffffffffffffffff #0 00";
     let bytes = format!("6590b51547cdd37a 01 #0 07 02 {said} #0 #0");
     assert_golden(&cluster.sent[0].message, &bytes);
+    let shown = format!("{:?}", cluster.sent[0].message);
+    assert!(shown.starts_with("Introduction {"), "{shown}");
+    assert!(
+        shown.contains("follows: None, asks_for_record: true"),
+        "{shown}"
+    );
 }

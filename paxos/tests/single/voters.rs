@@ -4,7 +4,7 @@ use bytes::Bytes;
 use synod_core::replication::IdentitySource;
 use synod_core::{Instant, NodeId};
 use synod_paxos::single::planted::Bug;
-use synod_paxos::single::{Body, Command, Config, Decree, Event, Message, Record, Value};
+use synod_paxos::single::{Command, Config, Decree, Event, Message, Record, Value};
 use synod_sim::{Disk, Journal};
 use synod_testkit::cluster::{Cluster, Polling, Protocol, n};
 use synod_testkit::formats::assert_golden;
@@ -68,7 +68,7 @@ impl Voters for Three {
     }
 
     fn is_introduction(message: &Message) -> bool {
-        matches!(&message.body, Body::Promise { vote: Some(vote), .. } if vote.value.id.client == 0)
+        message.to_introduction().is_some()
     }
 }
 
@@ -129,10 +129,16 @@ fn an_older_copy_of_a_proposer_only_learns() {
 }
 
 #[test]
-fn an_introduction_has_its_golden_bytes() {
+fn an_introduction_has_its_golden_bytes_and_shows_its_own_name() {
     let cluster = started(three(), &[1, 2]);
     let said =
         "2f000000 6590b51547cdd37a #1 01000000 e42a613a440db7ba 00 01 ffffffffffffffff #0 00";
     let bytes = format!("6590b51547cdd37a 02 #2 #2 01 #1 #2 #0 #0 {said}");
     assert_golden(&cluster.sent[0].message, &bytes);
+    let shown = format!("{:?}", cluster.sent[0].message);
+    assert!(shown.starts_with("Introduction {"), "{shown}");
+    assert!(
+        shown.contains("follows: None, asks_for_record: true"),
+        "{shown}"
+    );
 }

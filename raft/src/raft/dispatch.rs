@@ -19,6 +19,7 @@ use crate::follower::Follower;
 use crate::leader::{quiescence, read_index};
 use crate::message::{Content, ForwardOutcome, ForwardRefusal, LIMIT};
 use crate::node::Node;
+use crate::wire::Unpacked;
 use crate::{Extension, Message, Round, Term, election};
 
 impl Raft {
@@ -53,25 +54,37 @@ impl Raft {
     /// Decodes any message, checks it and the storage of its sender, and handles it.
     #[inline(never)]
     fn receive_other(&mut self, from: NodeId, storage: StorageId, term: Term, body: Content) {
-        if let Some(extension) = body.to_extension() {
-            // An older copy may receive a snapshot from any node.
-            let is_answered = !matches!(extension, Extension::Chunk { .. });
-            if !extension.is_plausible(term) {
-                self.node.replica.drop_message();
-            } else if self.admits(from, storage, is_answered) {
-                self.on_extension(from, term, extension);
+        match body.unpack() {
+            Decoded::Protocol(Unpacked::Content(content)) if content.is_plausible(term) => {
+                let is_answered = !matches!(content, Content::WrongStorage { .. });
+                if self.admits(from, storage, is_answered) {
+                    self.on_message(from, term, content);
+                }
             }
-            return;
+            Decoded::Protocol(Unpacked::TimeoutNow) if term.0 <= LIMIT => {
+                if self.admits(from, storage, true) {
+                    self.on_timeout_now(from, term);
+                }
+            }
+            Decoded::Protocol(Unpacked::Extension(extension)) if extension.is_plausible(term) => {
+                // An older copy may receive a snapshot from any node.
+                let is_answered = !matches!(extension, Extension::Chunk { .. });
+                if self.admits(from, storage, is_answered) {
+                    self.on_extension(from, term, extension);
+                }
+            }
+            Decoded::Replica(message) => self.on_replica_message(from, message),
+            Decoded::Protocol(_) | Decoded::Unreadable => self.node.replica.drop_message(),
         }
-        let content = match body.unpack() {
-            Decoded::Protocol(content) if content.is_plausible(term) => content,
-            Decoded::Replica(message) => return self.on_replica_message(from, message),
-            Decoded::Protocol(_) | Decoded::Unreadable => return self.node.replica.drop_message(),
-        };
+    }
 
-        let is_answered = !matches!(content, Content::WrongStorage { .. });
-        if self.admits(from, storage, is_answered) {
-            self.on_message(from, term, content);
+    /// Starts an election if the present leader asks for one (dissertation §3.10).
+    fn on_timeout_now(&mut self, from: NodeId, term: Term) {
+        if term == self.node.term && self.node.replica.leader == Some(from) {
+            self.take_over();
+        } else {
+            self.observe_term(term);
+            self.node.replica.drop_message();
         }
     }
 
@@ -99,16 +112,7 @@ impl Raft {
         let is_stale = term < self.node.term;
         let life = self.node.replica.identity.life();
         match content {
-            // Elections. `TIMEOUT_NOW` would also fit the arm for the answer to a pre-vote.
-            Content::TIMEOUT_NOW
-                if term == self.node.term && self.node.replica.leader == Some(from) =>
-            {
-                self.take_over();
-            }
-            Content::TIMEOUT_NOW => {
-                self.observe_term(term);
-                self.node.replica.drop_message();
-            }
+            // Elections.
             Content::RequestVote { pre: true, .. } if self.awaits_disks() => {}
             Content::RequestVote { pre: true, last } => {
                 self.wake();

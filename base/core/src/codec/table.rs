@@ -34,6 +34,9 @@
 /// A row is a pattern that names every field. It can look into other types, as
 /// `Vote(id, Vote::No(reason))` and `{ key: ClusterKey(key) }` do.
 ///
+/// An enum with `as F` may begin its rows with `..,` if some variants have none. Its own `Encode`
+/// must then turn those into variants that have one, because `F` panics at them.
+///
 /// | field | encoding |
 /// |---|---|
 /// | `name` | its `Encode` and `Decode` |
@@ -141,17 +144,24 @@ macro_rules! codec {
     (@struct [decode $what:ident $input:ident] $($row:tt)*) => {
         $crate::codec!(@row [decode $input] [] [] [] $($row)*)
     };
+    (@enum [encode $value:ident $out:ident] $name:ident { .., $($rows:tt)* }) => {
+        $crate::codec!(@enum [encode $value $out, "the variant has no row"] $name { $($rows)* })
+    };
+    (@enum $job:tt $name:ident { .., $($rows:tt)* }) => {
+        $crate::codec!(@enum $job $name { $($rows)* })
+    };
     (@enum $job:tt $name:ident {
         $($tag:tt => $variant:ident $(($($tuple:tt)*))? $({$($named:tt)*})?),* $(,)?
     }) => {
         $crate::codec!(@tags $job $($tag [$name::$variant $(($($tuple)*))? $({$($named)*})?])*)
     };
-    (@tags [encode $value:ident $out:ident] $($tag:tt [$($row:tt)*])*) => {
+    (@tags [encode $value:ident $out:ident $(, $rest:literal)?] $($tag:tt [$($row:tt)*])*) => {
         match $value {
             $($crate::codec!(@row [pattern] [] [] [] $($row)*) => {
                 $out.extend_from_slice(&[$tag]);
                 $crate::codec!(@row [encode $out] [] [] [] $($row)*)
             })*
+            $(_ => unreachable!($rest),)?
         }
     };
     (@tags [decode $what:ident $input:ident] $($tag:tt [$($row:tt)*])*) => {

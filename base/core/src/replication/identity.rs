@@ -276,11 +276,13 @@ impl Identity {
         }
         let known = self.storages.known();
         let known = known.binary_search_by_key(&peer, |(node, _)| *node).ok();
+        let asks_for_record = self.founding.missing.contains(&peer);
         Some(Introduction {
             storage: self.storage,
             starts: self.stored.starts.clone(),
             cluster: self.stored.cluster,
-            follows: self.founding.question(peer).or(follows),
+            follows: if asks_for_record { None } else { follows },
+            asks_for_record,
             known: known.map(|position| KnownStorage {
                 storage: self.storages.known()[position].1,
                 start: self.stored.start_of(peer),

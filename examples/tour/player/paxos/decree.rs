@@ -142,6 +142,7 @@ impl Play for DecreePlay {
     fn message(stage: &Stage, message: &Message) -> String {
         let name = |ballot: &Ballot| votes::ballot(&stage.names, *ballot);
         match &message.body {
+            _ if message.to_introduction().is_some() => "introduction".into(),
             Body::Prepare { ballot } => format!("prepare {}", name(ballot)),
             Body::Promise { ballot, vote: None } => format!("promise {}", name(ballot)),
             Body::Promise {

@@ -102,6 +102,7 @@ impl Play for RegisterPlay {
     fn message(stage: &Stage, message: &Message) -> String {
         let name = |ballot: &Ballot| votes::ballot(&stage.names, *ballot);
         match &message.body {
+            _ if message.to_introduction().is_some() => "introduction".into(),
             Body::Prepare { ballot, asked, .. } => {
                 let again = if *asked > 0 { " once more" } else { "" };
                 format!("prepare {}{again}", name(ballot))

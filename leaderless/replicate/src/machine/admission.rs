@@ -3,7 +3,7 @@
 //! ```text
 //! a -> b   Introduction { the key of a's cluster }
 //! a -> b   Members { a's list }      if a lists b, and b has that key or none
-//! a -> b   GREETING                  if a lists b, and b has that key
+//! a -> b   Greeting                  if a lists b, and b has that key
 //! ```
 //!
 //! The greeting leads to the hello of [`identity`](super::identity), which opens the link. A node
@@ -23,7 +23,7 @@ use synod_core::replication::StorageStart;
 use super::identity::Identity;
 use super::links::Peer;
 use super::list::List;
-use super::message::{Body, GREETING};
+use super::message::Body;
 use super::node::Node;
 use crate::vector::{Dot, Vector};
 
@@ -74,7 +74,7 @@ pub(super) fn advance(node: &mut Node, identity: &Identity) {
         let is_same = peer.key == Some(key);
         if is_same && !peer.is_greeted && (key != 0 || has_past || peer.has_greeted) {
             peer.is_greeted = true;
-            due.push((id, GREETING));
+            due.push((id, Body::Greeting));
         }
         if peer.is_greeted && peer.has_greeted && !core::mem::replace(&mut peer.has_hello, true) {
             due.push((id, identity.hello(&node.stored, id)));

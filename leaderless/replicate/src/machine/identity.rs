@@ -5,7 +5,7 @@
 //! that it has begun. A link carries no data until each side has told the other both:
 //!
 //! ```text
-//! a -> b   GREETING
+//! a -> b   Greeting
 //! b -> a   Hello { the start and the mark of a }
 //! ```
 

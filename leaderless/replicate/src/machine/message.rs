@@ -16,9 +16,6 @@ use crate::error::Exceeded;
 use crate::partition::weight;
 use crate::vector::{Dot, Vector};
 
-/// The body that asks for a hello. No request has this ticket.
-pub(super) const GREETING: Body = Body::Busy { ticket: Ticket(0) };
-
 /// The tag of a message with several bodies. A single body stands for itself.
 const BATCH: u8 = 13;
 
@@ -46,6 +43,8 @@ pub(super) enum Body {
     Report { report: Box<Report> },
     /// An operator has accepted the loss of these partitions, under the list with this number.
     Loss { number: u64, partitions: Vec<u8> },
+    /// The sender admits the receiver, and asks for its hello.
+    Greeting,
     /// The latest start and mark of the receiver that the sender knows.
     Hello {
         start: StorageStart,
@@ -281,6 +280,28 @@ impl Decode for Message {
     }
 }
 
+/// The form in which a greeting travels. A transport of the application negotiates no version, so
+/// the greeting has no tag of its own. Tickets begin at 1.
+const GREETING: Body = Body::Busy { ticket: Ticket(0) };
+
+impl Encode for Body {
+    fn encode(&self, out: &mut BytesMut) {
+        match self {
+            Self::Greeting => Rows::encode(&GREETING, out),
+            body => Rows::encode(body, out),
+        }
+    }
+}
+
+impl Decode for Body {
+    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
+        Ok(match Rows::decode(input)? {
+            Self::Busy { ticket: Ticket(0) } => Self::Greeting,
+            body => body,
+        })
+    }
+}
+
 synod_core::codec! {
     struct Mark { process, count, digest };
     struct Get { ticket, key, max_bytes, layout };
@@ -299,7 +320,8 @@ synod_core::codec! {
     };
 
     // The tags 0 and 1 are retired, and must not be used again.
-    enum Body: "a message of a replica" {
+    enum Body as Rows: "a message of a replica" {
+        ..,
         2 => Begin { ticket, write },
         3 => Begun { ticket, entry, dot },
         4 => Refused { ticket, why },

@@ -15,7 +15,7 @@ use super::command::{Command, Event};
 use super::config::{Config, StartError};
 use super::coordinator::Coordinator;
 use super::identity::{self, Age, Identity};
-use super::message::{Answer, Body, GREETING, Get, Mark, Message, Standing};
+use super::message::{Answer, Body, Get, Mark, Message, Standing};
 use super::node::Node;
 use super::planted::planted;
 use super::record::{Change, Record, Stored};
@@ -89,10 +89,13 @@ impl Replica {
             return;
         };
         self.node.is_stirred = true;
-        state.has_greeted |= body == GREETING;
         let (link, is_due) = (state.link, state.has_hello);
         let (start, mark) = match body {
             Body::Hello { start, mark } if is_due => (start, mark),
+            Body::Greeting => {
+                state.has_greeted = true;
+                return;
+            }
             Body::Introduction { key, .. } => {
                 (state.key, state.is_related) = (Some(key), is_related);
                 return;
@@ -141,7 +144,7 @@ impl Replica {
                 self.ignored_requests += 1;
                 node.send(from, Body::Busy { ticket });
             }
-            Body::Hello { .. } | Body::Introduction { .. } => {}
+            Body::Hello { .. } | Body::Introduction { .. } | Body::Greeting => {}
             Body::Members { list, is_related } => self.on_members(now, from, *list, is_related),
             Body::Report { report } => {
                 node.is_stirred = true;

@@ -274,10 +274,8 @@ impl Abd {
     }
 
     fn dispatch(&mut self, from: NodeId, storage: StorageId, body: Body) {
-        if let Some(said) = body.as_introduction() {
-            return self.on_introduction(from, storage, said);
-        }
         match body {
+            Body::Introduction(said) => self.on_introduction(from, storage, &said),
             _ if self.only(from).is_empty() || self.is_older_copy() => *self.dropped += 1,
             Body::Hello(quorums, own) if quorums == self.identity.quorums => {
                 self.on_hello(from, storage, own);

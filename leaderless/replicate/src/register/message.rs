@@ -1,7 +1,11 @@
 //! The protocol between members, and its bytes. The frame of a message has the format's version.
 
-use bytes::Bytes;
+use alloc::boxed::Box;
+
+use bytes::{Bytes, BytesMut};
 use synod_core::machine::{StorageId, Ticket};
+use synod_core::replication::Introduction;
+use synod_core::{Decode, DecodeError, Encode};
 
 /// A message between two [`Abd`](super::Abd)s.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
@@ -15,33 +19,14 @@ pub struct Message {
 pub(super) enum Body {
     /// The sender's encoded quorums, and the storage that it has admitted for the receiver.
     Hello(Bytes, Option<StorageId>),
+    /// The sender's start markers.
+    Introduction(Box<Introduction>),
     /// A request for the register with this key.
     Request(OperationId, Bytes, Request),
     /// The answer to a request.
     Answer(OperationId, Answer),
     /// The length of a value that is longer than a `Read` has allowed.
     TooLong(OperationId, u64),
-}
-
-/// An id that no operation has, since tickets begin at 1.
-const INTRODUCTION: OperationId = (0, Ticket(0));
-
-impl Body {
-    /// Returns the message with the sender's start markers. A node of 0.1.6 takes it for a late answer.
-    pub(super) const fn introduction(value: Bytes) -> Self {
-        let tag = (0, INTRODUCTION);
-        let held = Some(Version { tag, value });
-        let is_full = false;
-        Self::Answer(INTRODUCTION, Answer { held, is_full })
-    }
-
-    /// Returns the start markers in this message.
-    pub(super) fn as_introduction(&self) -> Option<&Bytes> {
-        match self {
-            Self::Answer(INTRODUCTION, answer) => Some(&answer.held.as_ref()?.value),
-            _ => None,
-        }
-    }
 }
 
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
@@ -82,7 +67,8 @@ synod_core::codec! {
     struct Message { storage, body };
     struct Version { tag, value };
 
-    enum Body: "a message of the register" {
+    enum Body as Rows: "a message of the register" {
+        ..,
         1 => Hello(quorums, admitted),
         2 => Request(id, key, Request::Read(len)),
         3 => Request(id, key, Request::Query(len)),
@@ -90,4 +76,44 @@ synod_core::codec! {
         5 => Answer(id, Answer { held, is_full }),
         6 => TooLong(id, len),
     };
+}
+
+/// The id under which an introduction travels, as the value in an answer. A transport of the
+/// application negotiates no version, so the format gains no tag. Tickets begin at 1.
+const INTRODUCTION: OperationId = (0, Ticket(0));
+
+impl Encode for Body {
+    fn encode(&self, out: &mut BytesMut) {
+        let Self::Introduction(said) = self else {
+            return Rows::encode(self, out);
+        };
+        let held = Version {
+            tag: (0, INTRODUCTION),
+            value: said.to_bytes(),
+        };
+        let answer = Answer {
+            held: Some(held),
+            is_full: false,
+        };
+        Rows::encode(&Self::Answer(INTRODUCTION, answer), out);
+    }
+}
+
+impl Decode for Body {
+    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
+        match Rows::decode(input)? {
+            Self::Answer(
+                INTRODUCTION,
+                Answer {
+                    held:
+                        Some(Version {
+                            tag: (0, INTRODUCTION),
+                            value,
+                        }),
+                    is_full: false,
+                },
+            ) => Ok(Self::Introduction(Box::new(Decode::decode_all(value)?))),
+            body => Ok(body),
+        }
+    }
 }

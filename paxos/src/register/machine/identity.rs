@@ -12,6 +12,7 @@ use synod_core::replication::GuardAction;
 use super::CasPaxos;
 use crate::register::message::{Body, Message};
 use crate::register::{Configuration, Event, Record};
+use crate::unpacked::Unpacked;
 
 const ADVICE: &str = "start it on its latest storage, or replace it by a node with a new id, with `Command::Configure`";
 
@@ -56,18 +57,19 @@ impl CasPaxos {
         if known.len() >= node.config.limits.peers && !known.contains_key(&from) {
             return node.drop_message();
         }
-        let introduction = message.body.as_introduction();
-        let verdict = node.guard.receive(from, message.storage, introduction);
+        let Message { storage, epoch, .. } = message;
+        let content = message.unpack();
+        let verdict = node.guard.receive(from, storage, content.introduction());
         self.obey_guard();
-        match verdict {
-            Ok(()) if introduction.is_some() => {}
-            Ok(()) => self.on_message(from, message.epoch, message.body),
-            Err(known) => {
+        match (verdict, content) {
+            (Ok(()), Unpacked::Introduction(_)) => {}
+            (Ok(()), Unpacked::Protocol(body)) => self.on_message(from, epoch, body),
+            (Err(known), content) => {
                 // A `Stranger` message gets no such answer: two nodes that ignore each other would
                 // exchange them forever. Do not wait for a write: the answer repeats an id that the
                 // peer sent before.
                 if let Some(known) = known
-                    && !matches!(message.body, Body::Stranger { .. })
+                    && !matches!(content, Unpacked::Protocol(Body::Stranger { .. }))
                 {
                     self.node.send_now(from, Body::Stranger { known });
                 }
@@ -84,7 +86,7 @@ impl CasPaxos {
                     node.write(Record::Known { peer, generation });
                 }
                 GuardAction::WriteMarkers(markers) => node.write(Record::Markers(markers)),
-                GuardAction::Introduce(peer, said) => node.send(peer, Body::introduction(said)),
+                GuardAction::Introduce(peer, said) => node.send(peer, Body::introduction(&said)),
                 GuardAction::AwaitsFounders(absent) => node.tell(Event::AwaitsFounders(absent)),
                 GuardAction::Amnesia { peer, known, seen } => {
                     node.tell(Event::Amnesia { peer, known, seen });

@@ -8,21 +8,31 @@ use synod_core::replication::GuardAction;
 
 use super::Decree;
 use crate::single::{Body, Event, Message, Record};
+use crate::unpacked::Unpacked;
 
 impl Decree {
     /// Handles a message if `from` still has the storage that it had at the first contact.
-    pub(super) fn receive(&mut self, from: NodeId, Message { storage, body }: Message) {
-        let introduction = body.as_introduction(from);
-        let verdict = self.node.guard.receive(from, storage, introduction);
+    pub(super) fn receive(&mut self, from: NodeId, message: Message) {
+        let storage = message.storage;
+        let content = message.unpack(from);
+        let verdict = self
+            .node
+            .guard
+            .receive(from, storage, content.introduction());
         // Later messages to this peer wait for these writes. So a node that has sent anything to a
         // peer cannot accept another storage of that peer after a restart.
         self.obey_guard();
-        match (verdict, &body) {
-            (Ok(()), _) if introduction.is_some() => {}
+        match (verdict, content) {
+            (Ok(()), Unpacked::Introduction(_)) => {}
             // An older copy may learn.
-            (Ok(()), _) | (Err(None), Body::Ask | Body::Complete) => self.on_message(from, body),
+            (Ok(()), Unpacked::Protocol(body))
+            | (Err(None), Unpacked::Protocol(body @ (Body::Ask | Body::Complete))) => {
+                self.on_message(from, body);
+            }
             // Two nodes that ignore each other would exchange `Stranger` messages forever.
-            (Err(None), _) | (Err(_), Body::Stranger { .. }) => self.node.drop_message(),
+            (Err(None), _) | (Err(_), Unpacked::Protocol(Body::Stranger { .. })) => {
+                self.node.drop_message();
+            }
             (Err(Some(known)), _) => {
                 self.node.send(from, Body::Stranger { known });
                 self.node.drop_message();
@@ -52,7 +62,7 @@ impl Decree {
                     node.outbox.write(Record::Markers(markers));
                 }
                 GuardAction::Introduce(peer, said) => {
-                    node.send(peer, Body::introduction(node.id(), said));
+                    node.send(peer, Body::introduction(node.id(), &said));
                 }
                 GuardAction::AwaitsFounders(absent) => node.tell(Event::AwaitsFounders(absent)),
                 GuardAction::Amnesia { peer, known, seen } => {

@@ -4,7 +4,6 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::founding::QUESTION;
 use super::{
     Identity, IdentityEvent, Introduction, KnownStorage, Met, Parts, StorageRule, StorageStart,
 };
@@ -367,7 +366,7 @@ fn count_founder(node: &mut (impl Identified + ?Sized), founder: NodeId) {
 /// Returns whether `peer` asks for its record, and there is one. The answer then ends the question, so two founders do not
 /// answer each other without end.
 fn can_answer(own: &Identity, peer: NodeId, said: &Introduction) -> bool {
-    said.follows == Some(QUESTION)
+    said.asks_for_record
         && own.storage_of(peer) == Some(said.storage)
         && own.stored.start_of(peer).number > 0
 }

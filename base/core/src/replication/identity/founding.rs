@@ -8,11 +8,6 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use crate::machine::{Instant, NodeId};
-use crate::replicated_log::Stamp;
-
-/// The term that a founder names in an introduction to ask for its record. No leader has it. A peer of 0.1.6 does not answer,
-/// but names the record on a new link, and with each of its starts.
-pub(super) const QUESTION: Stamp = Stamp::of(u64::MAX);
 
 /// The time after which a founder asks again. A message may be lost, or the peer may have added this node meanwhile.
 const REPEAT: Duration = Duration::from_millis(500);
@@ -30,11 +25,6 @@ pub(super) struct Founding {
 }
 
 impl Founding {
-    /// Returns the term that an introduction to `peer` names in place of a leader's.
-    pub(super) fn question(&self, peer: NodeId) -> Option<Stamp> {
-        self.missing.contains(&peer).then_some(QUESTION)
-    }
-
     /// Returns the time of the next repetition.
     #[inline]
     pub(super) fn due(&self) -> Option<Instant> {

@@ -7,6 +7,7 @@
 //! - An older copy does not introduce itself again. Its peers keep the start that they know, and accept the latest state
 //!   of the storage if that returns.
 
+use alloc::boxed::Box;
 use alloc::collections::VecDeque;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -48,7 +49,7 @@ pub enum GuardAction {
     /// Write these markers.
     WriteMarkers(StartMarkers),
     /// Send this introduction to the peer, once everything written so far is durable.
-    Introduce(NodeId, Bytes),
+    Introduce(NodeId, Box<Introduction>),
     /// Report that these founders have not recorded this storage.
     AwaitsFounders(Vec<NodeId>),
     /// Report a peer with another storage, or with an older copy if both ids are the same.
@@ -125,21 +126,21 @@ impl StorageGuard {
         &mut self,
         from: NodeId,
         storage: StorageId,
-        introduction: Option<&Bytes>,
+        introduction: Option<&Introduction>,
     ) -> Result<(), Option<StorageId>> {
         if self.identity.known().iter().all(|(node, _)| *node != from) {
             self.actions
                 .push_back(GuardAction::WriteKnown(from, storage));
         }
         let verdict = self.is_recognised(from, storage);
-        let (Some(bytes), Ok(()) | Err(None)) = (introduction, verdict) else {
+        let (Some(said), Ok(()) | Err(None)) = (introduction, verdict) else {
             return verdict;
         };
-        let said = Introduction::decode_all(bytes.clone()).ok();
-        let said = said.filter(|it| it.storage == storage && it.cluster.is_none());
-        let said = said.ok_or(None)?;
+        if said.storage != storage || said.cluster.is_some() {
+            return Err(None);
+        }
         if !self.identity.is_older_copy() && !self.identity.is_silent() {
-            self.on_introduction(from, &said);
+            self.on_introduction(from, said);
             if self.identity.is_older_copy() {
                 self.actions.push_back(GuardAction::OlderCopy);
             }
@@ -247,7 +248,7 @@ impl Identified for StorageGuard {
     fn introduce(&mut self, peer: NodeId) {
         let said = self.identity.introduction(peer, None);
         if let Some(said) = said.filter(|_| !self.identity.is_older_copy()) {
-            let action = GuardAction::Introduce(peer, said.to_bytes());
+            let action = GuardAction::Introduce(peer, Box::new(said));
             self.actions.push_back(action);
         }
     }

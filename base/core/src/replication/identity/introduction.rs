@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use bytes::{Bytes, BytesMut};
 
 use super::{ClusterRecord, StorageStart, StorageStarts};
-use crate::codec::{Decode, Encode};
+use crate::codec::{Decode, DecodeError, Encode};
 use crate::machine::labels::Labels;
 use crate::machine::{ClusterKey, LogIndex, NodeId, StorageId};
 use crate::replicated_log::Stamp;
@@ -23,8 +23,11 @@ pub struct Introduction {
     pub starts: StorageStarts,
     /// The sender's record of the cluster key.
     pub cluster: Option<ClusterRecord>,
-    /// The term of the leader that the sender follows, or the question of an empty founder.
+    /// The term of the leader that the sender follows.
     pub follows: Option<Stamp>,
+    /// Whether the sender is an empty founder that asks for the receiver's record of its storage.
+    /// Such a node follows no leader.
+    pub asks_for_record: bool,
     /// The storage that the sender knows for the receiver.
     pub known: Option<KnownStorage>,
 }
@@ -217,5 +220,39 @@ crate::display_with_ids!(IdentityEvent);
 
 crate::codec! {
     struct KnownStorage { storage, start };
-    struct Introduction { storage, starts, cluster, follows, known };
+}
+
+/// The term that stands for [`Introduction::asks_for_record`] in the bytes. No leader has it.
+const QUESTION: Stamp = Stamp::of(u64::MAX);
+
+impl Encode for Introduction {
+    fn encode(&self, out: &mut BytesMut) {
+        self.storage.encode(out);
+        self.starts.encode(out);
+        self.cluster.encode(out);
+        if self.asks_for_record {
+            Some(QUESTION).encode(out);
+        } else {
+            self.follows.encode(out);
+        }
+        self.known.encode(out);
+    }
+}
+
+impl Decode for Introduction {
+    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
+        let storage = Decode::decode(input)?;
+        let starts = Decode::decode(input)?;
+        let cluster = Decode::decode(input)?;
+        let mut follows = Option::<Stamp>::decode(input)?;
+        let asks_for_record = follows.take_if(|term| *term == QUESTION).is_some();
+        Ok(Self {
+            storage,
+            starts,
+            cluster,
+            follows,
+            asks_for_record,
+            known: Decode::decode(input)?,
+        })
+    }
 }

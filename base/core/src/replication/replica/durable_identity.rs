@@ -64,6 +64,7 @@ impl DurableIdentity {
             starts: version.starts.clone(),
             cluster: version.cluster,
             follows: None,
+            asks_for_record: false,
             known,
         })
     }

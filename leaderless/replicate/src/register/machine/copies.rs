@@ -1,9 +1,10 @@
 //! The start markers, which keep out a node on an older copy of its storage.
 
-use bytes::Bytes;
 use synod_core::NodeId;
 use synod_core::machine::StorageId;
-use synod_core::replication::{GuardAction, Identified, IdentitySource, StorageGuard};
+use synod_core::replication::{
+    GuardAction, Identified, IdentitySource, Introduction, StorageGuard,
+};
 
 use super::{Abd, Event};
 use crate::register::config::Config;
@@ -27,7 +28,12 @@ pub(super) fn guard(
 
 impl Abd {
     /// Takes the markers of an admitted storage.
-    pub(super) fn on_introduction(&mut self, from: NodeId, storage: StorageId, said: &Bytes) {
+    pub(super) fn on_introduction(
+        &mut self,
+        from: NodeId,
+        storage: StorageId,
+        said: &Introduction,
+    ) {
         let is_known = self.identity.peers.contains(&(from, storage));
         if !is_known || self.guard.receive(from, storage, Some(said)).is_err() {
             *self.dropped += 1;
@@ -46,7 +52,7 @@ impl Abd {
                     self.outbox.write(Record(Change::Markers(markers)));
                 }
                 GuardAction::Introduce(peer, said) => {
-                    if let Some(envelope) = self.envelope(peer, Body::introduction(said)) {
+                    if let Some(envelope) = self.envelope(peer, Body::Introduction(said)) {
                         self.outbox.send_after(envelope);
                     }
                 }

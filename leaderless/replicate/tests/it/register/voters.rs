@@ -35,7 +35,7 @@ impl Voters for Settings {
     }
 
     fn is_introduction(message: &Message) -> bool {
-        format!("{message:?}").contains("Answer((0, ")
+        format!("{message:?}").contains("Introduction {")
     }
 }
 

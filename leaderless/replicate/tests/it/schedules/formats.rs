@@ -37,7 +37,7 @@ fn tour() -> (Shop, Seen, Token) {
 /// Returns the last value of each kind, by the name in its `Debug` text.
 fn kinds<'a, T: std::fmt::Debug>(values: impl Iterator<Item = &'a T>) -> BTreeMap<String, &'a T> {
     let kind = |value: &T| {
-        let text = format!("{value:?}").replace('[', "");
+        let text = format!("{value:?}").replace(['[', ']'], "");
         // A mark comes before the body that names the message.
         let words = if text.contains("Wrote") { 16 } else { 3 };
         text.split(' ').nth(words).unwrap().to_owned()
