@@ -7,7 +7,6 @@ mod pending;
 mod wire;
 
 use alloc::collections::{BTreeSet, VecDeque};
-use alloc::string::String;
 use alloc::vec::Vec;
 use core::time::Duration;
 
@@ -18,7 +17,7 @@ use crate::replicated_log::{ReadLevel, SessionToken};
 use crate::session::ClientId;
 pub use config::{ClientConfig, ClientConfigError};
 use pending::{Job, Pending, Phase};
-pub use wire::{ClientAnswer, ClientCall, ClientRequest, ClientResponse, RequestId};
+pub use wire::{ClientAnswer, ClientCall, ClientRequest, ClientResponse, Reason, RequestId};
 
 /// A client of a service whose state machine is wrapped in [`Sessions`](crate::Sessions).
 ///
@@ -153,7 +152,7 @@ pub enum ClientError {
     ResponseLost,
     /// The request had no effect and will have none, and a retry would not help.
     #[error("refused: {0}")]
-    Refused(String),
+    Refused(Reason),
 }
 
 impl ClientError {

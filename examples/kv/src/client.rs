@@ -139,7 +139,7 @@ fn decode<T: Decode>(result: Result<Bytes, RequestError>) -> Result<T, ClientErr
 }
 
 fn refused(why: impl ToString) -> ClientError {
-    ClientError::Refused(why.to_string())
+    ClientError::Refused(why.to_string().into())
 }
 
 /// Connects to the node at `address`, and returns the id that it has on its present disk.

@@ -241,8 +241,8 @@ impl RequestError {
     }
 
     /// Returns the error for the content of a `ClientAnswer::Refused`.
-    pub(crate) fn of_refusal(text: &str) -> Self {
-        let Failure { kind, why } = Failure::of_refusal(text);
+    pub(crate) fn of_refusal(reason: &synod_core::client::Reason) -> Self {
+        let Failure { kind, why } = Failure::of_refusal(reason);
         Self::refused(why).with_kind(kind)
     }
 

@@ -1,14 +1,15 @@
 //! The kinds of errors. An error gets its kind where it is made, as a [`Failure`], so its text can
-//! change freely. The module `wire::kinds` sends the kind to clients.
+//! change freely. The module `wire::envelope` sends the kind to clients.
 
 use std::borrow::Cow;
 use std::error::Error;
 use std::{fmt, io};
 
+use synod_core::client::{ClientAnswer, Reason};
 use synod_core::io::StorageError;
 use synod_core::machine::labels::{FIRST_RANDOM, Labels};
 use synod_core::replication::{STATE_MACHINE_RULE, STORAGE_ADVICE, STORAGE_RULE};
-use synod_core::{NodeId, StateMachineError};
+use synod_core::{NodeId, Refusal, StateMachineError};
 use synod_node::NodeError;
 use synod_node::backup::BackupError;
 
@@ -175,6 +176,24 @@ impl Failure {
     /// Returns the text and the [kind](FailureKind::of) of a boxed error.
     pub(crate) fn of(error: &(dyn Error + 'static)) -> Self {
         FailureKind::of(error).with(error)
+    }
+
+    /// Returns the text and the kind of a call's refusal.
+    pub(crate) fn of_refusal(reason: &Reason) -> Self {
+        // The node makes this refusal itself, and knows no kinds. A text of the application always
+        // has a code.
+        if reason.code == 0 && **reason == Refusal::StorageFull.to_string() {
+            return FailureKind::DiskFull.with(reason);
+        }
+        FailureKind::of_code(reason.code).with(reason)
+    }
+}
+
+impl From<Failure> for ClientAnswer {
+    fn from(Failure { kind, why }: Failure) -> Self {
+        let mut reason = Reason::from(why);
+        reason.code = kind.code();
+        Self::Refused(reason)
     }
 }
 

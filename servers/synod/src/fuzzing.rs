@@ -7,7 +7,6 @@ use bytes::Bytes;
 use futures::FutureExt as _;
 use futures::io::Cursor;
 use serde::de::DeserializeOwned;
-use synod_core::frame::read_frame;
 
 use crate::encoding::{self, EncodingError};
 use crate::wire::{Framed, Message, Request, Response};
@@ -39,11 +38,8 @@ fn read<T: Message>(stream: &[u8]) -> Vec<Bytes> {
     let mut framed = Framed::new(Box::new(Cursor::new(stream.to_vec())));
     let next = || {
         let frame = poll_fn(|cx| framed.poll_frame(cx, |_, _| Poll::Ready(())));
-        let mut frame = frame.now_or_never()?.ok()?;
-        Framed::decode::<T>(frame.clone()).ok()?;
-        // That message also has the kind from the header, so the body is decoded alone.
-        let (_, body) = read_frame(&mut frame, stream.len()).ok()?;
-        Some(T::decode_all(body).ok()?.to_bytes())
+        let frame = frame.now_or_never()?.ok()?;
+        Some(framed.decode::<T>(frame).ok()?.to_bytes())
     };
     std::iter::from_fn(next).collect()
 }

@@ -79,6 +79,7 @@ pub mod planted;
 #[cfg(not(feature = "planted"))]
 mod planted;
 mod recovery_order;
+mod release;
 mod replicated;
 mod rights;
 mod runtime;
@@ -95,6 +96,7 @@ pub mod store;
 mod system;
 #[cfg(feature = "tables")]
 pub mod tables;
+mod tagged_fields;
 #[cfg(feature = "test")]
 pub mod test;
 #[cfg(feature = "tls")]

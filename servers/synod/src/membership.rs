@@ -16,17 +16,15 @@ mod predecessors;
 mod relocation;
 mod reports;
 mod succession;
-mod wire_flags;
 
 pub(crate) use announcement::{Announcement, Contact, View};
 #[cfg(test)]
 pub(crate) use contacts::AHEAD;
 pub(crate) use contacts::Contacts;
-pub(crate) use contacts::{has_one_version, is_known_without, without_service};
+pub(crate) use contacts::{has_one_version, is_known_without, without_capability};
 pub(crate) use founding::Arrival;
 pub(crate) use identity::{STANDALONE, Setup, StorageKind, Volume};
 #[cfg(feature = "planted")]
 pub(crate) use interface::Bug;
 pub(crate) use interface::{Input, Output, Reply, Report, Step, Stop, Weights};
 pub(crate) use lifecycle::Lifecycle;
-pub(crate) use wire_flags::{FORMAT_2, Release, SECRET, TYPES_OF_TABLES};

@@ -1,8 +1,8 @@
 //! The protocol between clients and servers. Each frame has one request or response. Responses come in any order.
 
+mod envelope;
 mod framed;
 mod keep_alive;
-mod kinds;
 pub(crate) mod letters;
 pub(crate) mod peer_operations;
 #[cfg(test)]
@@ -20,9 +20,9 @@ use crate::failure::Failure;
 use crate::status::{NodeDetails, NodeStatus, Roster};
 use crate::verification::Verification;
 
+pub(crate) use envelope::Message;
 pub(crate) use framed::{Framed, MAX_PAYLOAD, SMALL};
 pub(crate) use keep_alive::{KeepAlive, SLOW_QUERY, STILL_RUNNING};
-pub(crate) use kinds::Message;
 pub(crate) use watchdog::Watchdog;
 
 /// How long a server waits for a change before it answers a watch with `Busy`.
@@ -218,7 +218,7 @@ pub(crate) fn long_command(command: &Bytes, limit: usize) -> Option<String> {
     excess(command, limit).map(|why| format!("{why}; {advice}"))
 }
 
-pub(crate) const fn result_bytes(response: &ClientResponse) -> usize {
+pub(crate) fn result_bytes(response: &ClientResponse) -> usize {
     match &response.answer {
         ClientAnswer::Applied { response, .. } | ClientAnswer::Read { response, .. } => {
             response.len()
@@ -276,6 +276,7 @@ synod_core::codec! {
         9 => Verified(found via extensible),
         10 => Many(id, responses),
         11 => Groups(names),
+        // The tag 255 begins a response with tagged fields.
     };
 }
 

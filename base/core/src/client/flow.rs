@@ -1,7 +1,6 @@
 //! The path from a request to its result: attempts, sessions and answers.
 
 use alloc::format;
-use alloc::string::String;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
@@ -298,7 +297,7 @@ impl Client {
             Ok(response) => response,
             Err(error) if is_current && matches!(job, Job::Open { .. }) => {
                 let what = "the state machine of the service does not answer as `Sessions` does";
-                return self.refused(id, format!("{what}: {error}"));
+                return self.refused(id, format!("{what}: {error}").into());
             }
             Err(_) => return,
         };
@@ -369,7 +368,7 @@ impl Client {
 
     /// Handles a final refusal. If the session was refused, all commands that wait for it are
     /// refused as well.
-    fn refused(&mut self, id: RequestId, reason: String) {
+    fn refused(&mut self, id: RequestId, reason: super::Reason) {
         if self.opening == Some(id) {
             self.opening = None;
             self.active.remove(&id);

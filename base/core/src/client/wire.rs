@@ -3,9 +3,11 @@
 
 use alloc::string::{String, ToString};
 use core::fmt;
+use core::ops::Deref;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 
+use crate::codec::{Decode, DecodeError, Encode};
 use crate::machine::{LogIndex, NodeId};
 use crate::replicated_log::{ReadLevel, Refusal, SessionToken};
 use crate::session::{ClientId, SessionCommand};
@@ -147,7 +149,63 @@ pub enum ClientAnswer {
     /// The node does not know the outcome of this attempt.
     Unknown,
     /// The request had no effect and will have none, and a retry would not help.
-    Refused(String),
+    Refused(Reason),
+}
+
+/// The reason why a request was refused. It converts from a text, and dereferences to that.
+#[derive(Clone, PartialEq, Eq, Hash)]
+#[cfg_attr(
+    feature = "serde",
+    derive(serde::Serialize, serde::Deserialize),
+    serde(transparent)
+)]
+pub struct Reason {
+    text: String,
+    /// The kind of a server of `synod`, or 0. Neither the bytes nor the serde form have it.
+    #[doc(hidden)]
+    #[cfg_attr(feature = "serde", serde(skip))]
+    pub code: u8,
+}
+
+impl<T: Into<String>> From<T> for Reason {
+    fn from(text: T) -> Self {
+        Self {
+            text: text.into(),
+            code: 0,
+        }
+    }
+}
+
+impl Deref for Reason {
+    type Target = str;
+
+    fn deref(&self) -> &str {
+        &self.text
+    }
+}
+
+impl fmt::Display for Reason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(&self.text)
+    }
+}
+
+impl fmt::Debug for Reason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Debug::fmt(&self.text, f)
+    }
+}
+
+impl Encode for Reason {
+    fn encode(&self, out: &mut BytesMut) {
+        self.text.encode(out);
+    }
+}
+
+impl Decode for Reason {
+    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
+        String::decode(input).map(Self::from)
+    }
 }
 
 impl From<Refusal> for ClientAnswer {
@@ -168,7 +226,7 @@ impl From<Refusal> for ClientAnswer {
             | Refusal::NotASessionCommand
             | Refusal::MembersChanged
             | Refusal::StorageFull
-            | Refusal::BadChange { .. } => Self::Refused(refusal.to_string()),
+            | Refusal::BadChange { .. } => Self::Refused(refusal.to_string().into()),
         }
     }
 }

@@ -86,10 +86,9 @@ impl Handle {
         let propose = |command, promise| Request::ProposeIn(term, command, promise);
         let answer = match self.propose_accepted(command, propose).await {
             Ok(ProposeResponse { index, response }) => ClientAnswer::Applied { index, response },
-            Err(ProposeError::Refused(Refusal::NotLeader)) => ClientAnswer::Refused(format!(
-                "node {} no longer leads in term {term}",
-                self.node.0
-            )),
+            Err(ProposeError::Refused(Refusal::NotLeader)) => ClientAnswer::Refused(
+                format!("node {} no longer leads in term {term}", self.node.0).into(),
+            ),
             Err(error) => write_failed(error),
         };
         respond(self, request.id, request.attempt, answer)

@@ -129,7 +129,11 @@ async fn perform(
             expected,
             new: Some(new),
         } => Change::Cas(expected, new),
-        other => return Err(ClientError::Refused(format!("{other:?} is not offered"))),
+        other => {
+            return Err(ClientError::Refused(
+                format!("{other:?} is not offered").into(),
+            ));
+        }
     };
     let deleted = change == Change::Delete;
     match client.change(op.key, change, patience).await? {
@@ -138,7 +142,7 @@ async fn perform(
             let length = usize::try_from(length);
             length
                 .map(KvRet::Length)
-                .map_err(|error| ClientError::Refused(error.to_string()))
+                .map_err(|error| ClientError::Refused(error.to_string().into()))
         }
         Answer::Was(was) if deleted => Ok(KvRet::Deleted(was)),
         Answer::Was(was) => Ok(KvRet::Swapped(was)),

@@ -116,7 +116,7 @@ impl Recorder {
             Err(error) => {
                 inner.history.fail(id);
                 if let ClientError::Refused(why) = error {
-                    inner.refused.get_or_insert(why);
+                    inner.refused.get_or_insert_with(|| why.to_string());
                 }
             }
         }

@@ -82,7 +82,8 @@ async fn summaries(shared: &Shared) -> Result<BTreeMap<NodeId, Summary>, ClientE
     let retired = shared.retired.lock().map(|retired| retired.clone());
     let retired = retired.unwrap_or_default();
     for node in shared.cluster.keys().filter(|node| !retired.contains(node)) {
-        let client = KvClient::new(shared.only(*node)).map_err(ClientError::Refused);
+        let client =
+            KvClient::new(shared.only(*node)).map_err(|why| ClientError::Refused(why.into()));
         let summary = client?.summary(ReadLevel::Stale, shared.patience).await?;
         all.insert(*node, summary);
     }

@@ -230,7 +230,7 @@ async fn exchange(
                 break;
             };
             if let Some(why) = obstacle(&call, framed.max_command(), connection.joins) {
-                reply.send(Ok(call.response(ClientAnswer::Refused(why))));
+                reply.send(Ok(call.response(ClientAnswer::Refused(why.into()))));
             } else if suspicion.is_some() && !rollback::tolerates(&call) {
                 reply.send(Err(AskError::Undelivered));
             } else if !reply.is_canceled() {

@@ -100,7 +100,7 @@ pub(super) fn fit_frame(mut to_send: ClientResponse) -> ClientResponse {
             "the answer has {} bytes, the limit is {MAX_PAYLOAD}",
             response.len()
         );
-        to_send.answer = ClientAnswer::Refused(why);
+        to_send.answer = ClientAnswer::Refused(why.into());
     }
     to_send
 }

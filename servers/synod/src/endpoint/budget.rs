@@ -113,7 +113,7 @@ impl<'a> Account<'a> {
             // A short request that waits would otherwise keep the buffer of a whole read.
             frame = Bytes::copy_from_slice(&frame);
         }
-        let request = Framed::decode(frame)?;
+        let request = framed.decode(frame)?;
         let held = match &request {
             Request::Call(Call::Recent(_)) if !self.counts_watches => 0,
             Request::Call(Call::Session(_)) => len + FUTURE,

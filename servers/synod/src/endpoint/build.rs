@@ -6,6 +6,7 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::io::{self, Read as _};
 use std::sync::LazyLock;
 
+use crate::release::Build;
 use crate::runtime::fresh_seed;
 use crate::wire::digest;
 
@@ -16,10 +17,10 @@ const BUILD_ID: &[u8] = b"\x03\0\0\0GNU\0";
 static PROGRAM: LazyLock<u64> = LazyLock::new(|| hash_program().unwrap_or_else(|_| fresh_seed()));
 
 /// Returns the build of the service `S`. One program may contain several releases, as a test does.
-pub(super) fn of<S: 'static>() -> u64 {
+pub(super) fn of<S: 'static>() -> Build {
     let mut hasher = DefaultHasher::new();
     (*PROGRAM, TypeId::of::<S>()).hash(&mut hasher);
-    hasher.finish()
+    Build(hasher.finish())
 }
 
 fn hash_program() -> io::Result<u64> {

@@ -11,7 +11,8 @@ use super::gate::{GOSSIP, Gate};
 use super::readiness::Readiness;
 use crate::builtin::{BuiltIn, Restore, ServiceControl, starting_time};
 use crate::failure::{Failure, FailureKind};
-use crate::membership::{FORMAT_2, without_service};
+use crate::membership::without_capability;
+use crate::release::FORMAT_2;
 use crate::runtime::{fresh_seed, lock};
 use crate::wire::{ATTEMPT, SLOW_SYNCS};
 
@@ -63,7 +64,7 @@ fn obstacle(gate: &Gate, service: BuiltIn) -> Option<Failure> {
     if has_started(gate, service) {
         return None;
     }
-    if !gate.rules.release.has_service(service) {
+    if !gate.rules.release.has_capability(service) {
         return Some(
             format!(
                 "this server does not carry the service `{service}`; start all nodes with \
@@ -72,7 +73,7 @@ fn obstacle(gate: &Gate, service: BuiltIn) -> Option<Failure> {
             .into(),
         );
     }
-    let members = without_service(&lock(&gate.lifecycle).contacts, service)?;
+    let members = without_capability(&lock(&gate.lifecycle).contacts, service)?;
     Some(FailureKind::NeedsUpgrade.with(format!(
         "the service `{service}` starts when all members have it turned on; upgrade, start \
          or remove these members: {}",
@@ -113,7 +114,7 @@ pub(super) async fn allow_order(gate: &Gate, may_order: bool) -> Result<(), Clie
     // A node with `start_raw` would pass the entries of format 2 to its application.
     if !may_order
         || !gate.rules.is_typed()
-        || without_service(&lock(&gate.lifecycle).contacts, FORMAT_2).is_some()
+        || without_capability(&lock(&gate.lifecycle).contacts, FORMAT_2).is_some()
     {
         return Err(refusal());
     }

@@ -215,7 +215,8 @@ impl Endpoint {
             ClientCall::Command { command, .. }
                 if command.len() > self.operations.longest_command =>
             {
-                long_command(command, self.operations.longest_command).map(ClientAnswer::Refused)
+                long_command(command, self.operations.longest_command)
+                    .map(|why| ClientAnswer::Refused(why.into()))
             }
             ClientCall::Command { command, .. } => match self.gate.rules.addressed(command) {
                 None => self.gate.check(command, readiness).await,

@@ -20,10 +20,8 @@ use crate::builtin::Addressed;
 use crate::encoding::{decode, failure, reading, variant, variants};
 use crate::engine::{Control, Shared, failures};
 use crate::failure::{Failure, FailureKind};
-use crate::membership::{
-    Lifecycle, Release, SECRET, TYPES_OF_TABLES, View, has_one_version, is_known_without,
-    without_service,
-};
+use crate::membership::{Lifecycle, View, has_one_version, is_known_without, without_capability};
+use crate::release::{Build, Release, SECRET, TYPES_OF_TABLES};
 use crate::runtime::{Runtime, lock};
 use crate::secret::Secret;
 use crate::wire::{ATTEMPT, SLOW_SYNCS};
@@ -61,7 +59,7 @@ pub(crate) struct Gate {
     /// The end of the wait for that time, because a peer that cannot be dialled never tells its own.
     pub(crate) time_deadline: OnceLock<Instant>,
     /// The builds of the members that this node has last put into the log.
-    pub(crate) proposed_builds: futures::lock::Mutex<Vec<String>>,
+    pub(crate) proposed_builds: futures::lock::Mutex<Vec<Build>>,
     /// Lets this node propose one secret at a time.
     pub(crate) secret_turn: futures::lock::Mutex<()>,
     /// The queue for members of other builds. Each entry belongs to a request under way.
@@ -79,7 +77,12 @@ pub(crate) struct Question {
 impl Rules {
     pub(crate) fn of<S: Api>() -> Self {
         Self {
-            release: Release::new(S::VERSION, variants::<S::Command>(), build::of::<S>()),
+            release: Release {
+                version: S::VERSION,
+                variants: Vec::from_iter(variants::<S::Command>().iter().map(ToString::to_string)),
+                capabilities: Vec::new(),
+                build: Some(build::of::<S>()),
+            },
             check: Some(|command| {
                 let command = decode(command).map_err(|it| it.to_string())?;
                 S::validate(&command).map(|()| S::since(&command))
@@ -187,14 +190,12 @@ impl Gate {
     /// Returns the builds of the members, once all check the types of their tables. A member that
     /// does not would apply a command that the others fail. So might one with another version,
     /// which a second rollout has reached before the first has ended.
-    fn builds(&self) -> Option<Vec<String>> {
+    fn builds(&self) -> Option<Vec<Build>> {
         let contacts = &lock(&self.lifecycle).contacts;
         let others = contacts.other_builds().map(|(_, build)| build);
-        let all: Option<_> = others
-            .chain([self.rules.release.build().cloned()])
-            .collect();
+        let all: Option<_> = others.chain([self.rules.release.build]).collect();
         all.filter(|_| {
-            without_service(contacts, TYPES_OF_TABLES).is_none() && has_one_version(contacts)
+            without_capability(contacts, TYPES_OF_TABLES).is_none() && has_one_version(contacts)
         })
     }
 
@@ -243,7 +244,7 @@ impl Gate {
         self.rules.changes.as_ref()?(query)
     }
 
-    pub(crate) fn other_builds(&self) -> BTreeMap<NodeId, Option<String>> {
+    pub(crate) fn other_builds(&self) -> BTreeMap<NodeId, Option<Build>> {
         lock(&self.lifecycle).contacts.other_builds().collect()
     }
 
@@ -305,7 +306,7 @@ impl Gate {
             )));
         }
         // The announcement also speaks for a member that is down, and so cannot be asked.
-        let name = variant(command).filter(|_| !self.rules.release.variants().is_empty())?;
+        let name = variant(command).filter(|_| !self.rules.release.variants.is_empty())?;
         let member = lock(&self.lifecycle).contacts.without_command(name)?;
         Some(FailureKind::NeedsUpgrade.with(format!(
             "{member} does not know the command `{name}`; upgrade or remove it"
@@ -449,7 +450,7 @@ impl Gate {
         let response = timeout(&self.runtime, SLOW_SYNCS, served).await;
         match response.map(|response| response.answer) {
             Ok(ClientAnswer::Applied { index, .. }) => Ok(index),
-            Ok(ClientAnswer::Refused(why)) => Err(why),
+            Ok(ClientAnswer::Refused(why)) => Err(why.to_string()),
             Ok(_) | Err(_) => Err("no leader has committed the entry".into()),
         }
     }

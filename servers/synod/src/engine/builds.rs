@@ -11,6 +11,7 @@ use synod_core::{Encode as _, LogIndex};
 
 use super::options::Options;
 use super::records::Records;
+use crate::release::Build;
 
 const KEY: &[u8] = b"y";
 
@@ -18,7 +19,7 @@ const KEY: &[u8] = b"y";
 pub(crate) const FAILURES: &[u8] = b"Y";
 
 /// The record: an entry, and the builds that it has listed.
-type List = (LogIndex, Vec<String>);
+type List = (LogIndex, Vec<Build>);
 
 /// What the list means for this node. Each command asks.
 #[derive(Default)]

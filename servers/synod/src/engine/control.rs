@@ -9,6 +9,7 @@ use synod_core::{Decode as _, Encode, LogIndex, NodeId};
 
 use super::origin::Origin;
 use crate::builtin::{BuiltIn, Restore};
+use crate::release::Build;
 use crate::secret::Secret;
 use crate::verification::Verification;
 
@@ -47,7 +48,7 @@ pub(crate) enum Control {
     /// Raises the served time of the leases to this number of ms.
     Tick(u64),
     /// Names the builds of all members, for the checks of tables: see `builds.rs`.
-    Builds(Vec<String>),
+    Builds(Vec<Build>),
     /// Tells the donor that the receiver has got no part yet. It changes no state.
     Reminder(Transfer),
     /// Keys the random numbers of all later entries, unless the cluster has a secret.
@@ -153,9 +154,9 @@ mod tests {
             (Control::Checkpoint(Verification::default(), 0), 5, &[0; 25]),
             (Control::CompareWithout(NodeId(1)), 7, &numbers[..8]),
             (
-                Control::Builds(vec!["b".into()]),
+                Control::Builds(vec![Build(0xb)]),
                 11,
-                b"\x01\0\0\0\x01\0\0\0b",
+                b"\x01\0\0\0\x08\0\0\0#build b",
             ),
             (
                 Control::TieBreak(Verification::default(), NodeId(0)),

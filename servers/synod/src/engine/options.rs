@@ -22,7 +22,7 @@ pub(crate) struct Options {
     /// Whether the engine has a thread of its own, on which it can wait for a donor.
     pub(crate) may_block: bool,
     /// The build of this program, if its state is in tables.
-    pub(crate) build_of_tables: Option<String>,
+    pub(crate) build_of_tables: Option<crate::release::Build>,
     #[cfg(feature = "test")]
     pub(crate) crash: Option<crate::crash::Crash>,
     /// A guard of the server. The engine drops its options after its database.

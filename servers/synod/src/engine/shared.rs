@@ -24,6 +24,7 @@ use super::watches::Watches;
 use crate::api::Step;
 use crate::builtin::Services;
 use crate::durable;
+use crate::release::Build;
 use crate::runtime::lock;
 use crate::verification::Verification;
 use crate::wire::letters::Relay;
@@ -233,7 +234,7 @@ impl Shared {
         self.has_format_2.load(Relaxed)
     }
 
-    pub(super) fn list_builds(&self, options: &Options, index: LogIndex, builds: Vec<String>) {
+    pub(super) fn list_builds(&self, options: &Options, index: LogIndex, builds: Vec<Build>) {
         let is_first = self
             .listing
             .list(&mut self.lock().records, options, (index, builds));

@@ -1,25 +1,26 @@
 //! What a node tells other nodes about itself and its cluster.
 
-use bytes::{Bytes, BytesMut};
-use synod_core::codec::formats::trailing;
-use synod_core::frame::{read_frame, write_frame};
-use synod_core::{Decode, Encode, GroupId, LogIndex, NodeId, Status};
+pub(super) mod codec;
+
+use std::collections::BTreeMap;
+
+use synod_core::{LogIndex, NodeId, Status};
 use synod_node::backup::GAP_MIN;
 
 use super::lineage::Lineage;
-use super::wire_flags::{FounderNames, Release};
 use crate::addresses::{parse_address, parse_name};
+use crate::release::Release;
+use crate::tagged_fields::UnknownField;
 
 /// The most earlier addresses in a contact.
 const FORMER: usize = 4;
 
-/// The question and the answer of every inquiry, and the content of the file `members`. A later version may add
-/// fields at the end.
+/// The question and the answer of every inquiry, and the content of the file `members`.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub(crate) struct Announcement {
     pub(crate) own: Contact,
-    /// The names of the founders, while this node has not started its log.
-    pub(crate) waits_with: FounderNames,
+    /// The terms of this node, while it has not started its log.
+    pub(crate) waits_with: FoundingTerms,
     /// Whether this waiting node has heard from a started one during the last seconds.
     pub(crate) sees_cluster: bool,
     /// Whether this waiting node has run for long enough to be called by every node that knows it,
@@ -47,9 +48,26 @@ pub(crate) struct Announcement {
     pub(crate) nominees: Option<Vec<NodeId>>,
     /// Absent if no recovery concerns the cluster.
     pub(crate) lineage: Option<Lineage>,
-    /// The addresses in the settings with which the file was written. Only the file has them, in a
-    /// second frame. The files of releases up to 0.1.6 end before it.
+    /// The addresses in the settings with which the file was written. Only the file has them, and
+    /// those of releases up to 0.1.6 do not.
     pub(crate) listed: Option<Vec<String>>,
+    /// A required field that the sender has set, and this node could not read. An empty node then
+    /// waits, and any other node ignores the announcement.
+    pub(crate) unknown_field: Option<UnknownField>,
+}
+
+/// The terms on which an empty node founds a cluster. The founders must all have the same, or the
+/// quorums of two of them might not intersect. The default is that of a node that does not wait.
+#[derive(Clone, PartialEq, Eq, Default, Debug)]
+pub(crate) struct FoundingTerms {
+    /// The names of the founders, in ascending order.
+    pub(crate) founders: Vec<String>,
+    /// The weights of their votes, except those of 1.
+    pub(crate) weights: BTreeMap<String, u32>,
+    /// Whether the node founds only at the command of an operator.
+    pub(crate) needs_init: bool,
+    /// Whether the node founds no cluster, and waits to be added. It then has no other terms.
+    pub(crate) only_joins: bool,
 }
 
 /// The history of a node's directory, which a compacted log no longer shows.
@@ -85,49 +103,27 @@ pub(crate) struct View {
 }
 
 impl Announcement {
-    /// Returns the announcement in a frame, which has a version and a checksum.
-    pub(crate) fn seal(&self) -> Bytes {
-        let mut out = BytesMut::new();
-        write_frame(GroupId(0), &mut out, |out| self.encode(out));
-        if let Some(listed) = &self.listed {
-            write_frame(GroupId(0), &mut out, |out| listed.encode(out));
-        }
-        out.freeze()
-    }
-
     /// Returns whether the sender has a contact that another member has announced, directly or
     /// through a third one.
     pub(super) fn has_met_member(&self) -> bool {
         self.others.iter().any(|other| other.edition > 0)
     }
 
-    /// Reads a sealed announcement. Returns `None` if it is damaged, or has a text that is unfit to
-    /// dial or to print.
-    pub(crate) fn open(mut bytes: Bytes) -> Option<Self> {
-        let limit = bytes.len();
-        let mut frame = || read_frame(&mut bytes, limit).ok().map(|(_, body)| body);
-        let mut announcement = Self::decode(&mut frame()?).ok()?;
-        announcement.listed = frame().and_then(|mut body| Decode::decode(&mut body).ok());
-        let is_valid = announcement
-            .others
-            .iter()
-            .chain([&announcement.own])
-            .all(Contact::is_valid);
-        is_valid.then_some(announcement)
-    }
-
     pub(crate) const fn is_waiting(&self) -> bool {
-        !self.waits_with.is_empty()
+        self.waits_with.only_joins || !self.waits_with.founders.is_empty()
     }
 
     /// Returns whether this node waits, and founds a cluster only at the command of an operator.
-    pub(crate) fn waits_for_init(&self) -> bool {
-        self.waits_with.needs_init()
+    pub(crate) const fn waits_for_init(&self) -> bool {
+        self.waits_with.needs_init
     }
 
     /// Returns whether this node waits, and is among the founders in its settings.
     pub(crate) fn is_listed_founder(&self) -> bool {
-        self.own.name.iter().any(|it| self.waits_with.contains(it))
+        self.own
+            .name
+            .iter()
+            .any(|it| self.waits_with.founders.contains(it))
     }
 
     /// Returns whether the cluster of this node has begun with a restore or a recovery. The gap in
@@ -225,28 +221,4 @@ impl View {
 pub(super) fn is_unspecified(address: &str) -> bool {
     let address = address.parse::<std::net::SocketAddr>();
     address.is_ok_and(|address| address.ip().is_unspecified())
-}
-
-/// The format of a field that is not in the frame of the announcement.
-mod elsewhere {
-    use bytes::{Bytes, BytesMut};
-    use synod_core::DecodeError;
-
-    pub(super) const fn encode<T>(_: &T, _: &mut BytesMut) {}
-
-    #[allow(clippy::unnecessary_wraps, reason = "a format has this signature")]
-    pub(super) fn decode<T: Default>(_: &mut Bytes) -> Result<T, DecodeError> {
-        Ok(T::default())
-    }
-}
-
-synod_core::codec! {
-    struct Announcement {
-        own, waits_with, sees_cluster, may_found, founders, key, has_data, view, others, unix_ms,
-        protocol as trailing, past as trailing, ips as trailing, nominees as trailing,
-        lineage as trailing, listed as elsewhere,
-    };
-    struct Past { has_voted, is_restored };
-    struct Contact { node, name, address, client_address, edition, former, release };
-    struct View { index, voters, learners };
 }

@@ -11,14 +11,16 @@ use synod_core::machine::ClusterKey;
 use synod_core::machine::labels::Labels;
 use synod_core::{Instant, LogIndex, NodeId, Status};
 
+use super::announcement::FoundingTerms;
 use super::interface::planted;
 use super::lineage::Lineage;
-use super::{Announcement, Contact, Release, View};
+use super::{Announcement, Contact, View};
 use crate::addresses::Names;
+use crate::release::Release;
 use crate::status::{RosterEntry, names};
 #[cfg(test)]
 pub(crate) use agreement::AHEAD;
-pub(crate) use agreement::{has_one_version, is_known_without, without_service};
+pub(crate) use agreement::{has_one_version, is_known_without, without_capability};
 use relation::Relation;
 
 /// How long a node counts as running after its last announcement. It sends one every second while
@@ -207,7 +209,7 @@ impl Contacts {
         now: Instant,
     ) {
         self.forget_cluster();
-        self.announcement.waits_with.clear();
+        self.announcement.waits_with = FoundingTerms::default();
         self.announcement.founders = founders;
         announcements.for_each(|announcement| _ = self.meet(announcement, Source::Answer, now));
     }

@@ -91,6 +91,13 @@ impl Founding {
         answers: &BTreeMap<String, Announcement>,
     ) -> Arrival {
         let (node, earlier) = (own.own.node, self.candidates.take());
+        for (address, answer) in answers {
+            if let Some(unknown) = answer.unknown_field {
+                let why =
+                    format!("is empty, and cannot follow {address}: {unknown}. Upgrade this node");
+                return Arrival::Wait(Cause::Other(why));
+            }
+        }
         let started = || {
             answers
                 .values()
@@ -120,7 +127,7 @@ impl Founding {
         if started().next().is_some() {
             return Arrival::Wait(waiting_to_be_added(own, started()));
         }
-        if own.waits_with.is_join_only() {
+        if own.waits_with.only_joins {
             return Arrival::Wait(Cause::ToldToJoin);
         }
         // The cluster may have grown beyond the list, and its other nodes may reach only some of the
@@ -201,7 +208,7 @@ fn all_waiting(
         false => "is empty, and founds a cluster when all listed nodes are present and empty",
     };
     let mistake = |why: &str| Err(Cause::Other(format!("{rule}: {why}")));
-    let founders = &own.waits_with;
+    let founders = &own.waits_with.founders;
     if !own.is_listed_founder() {
         return mistake("this node is not among the founders");
     }
@@ -216,7 +223,7 @@ fn all_waiting(
         if announcement.own.name.as_ref() != Some(name) {
             return mistake(&format!("{address} is another node than {name}"));
         }
-        if announcement.waits_with.is_join_only() {
+        if announcement.waits_with.only_joins {
             return mistake(&format!("{name} is told to join"));
         }
         if announcement.waits_for_init() != own.waits_for_init() {
@@ -224,7 +231,7 @@ fn all_waiting(
                 "only one of {name} and this node is set to wait for `init`"
             ));
         }
-        if !announcement.waits_with.has_weights_of(founders) {
+        if announcement.waits_with.weights != own.waits_with.weights {
             return mistake(&format!("{name} has other weights than this node"));
         }
         // With the lists a, b, c and a to e, both a, b and c, d, e would be majorities.

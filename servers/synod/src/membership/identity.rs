@@ -6,11 +6,11 @@ use synod_core::NodeId;
 use synod_core::machine::labels::FIRST_RANDOM;
 use synod_core::replication::StoredNode;
 
-use super::announcement::Past;
+use super::announcement::{FoundingTerms, Past};
 use super::lineage::Lineage;
-use super::wire_flags::FounderNames;
-use super::{Announcement, Contact, Contacts, Release, Weights};
+use super::{Announcement, Contact, Contacts, Weights};
 use crate::addresses::Names;
+use crate::release::Release;
 
 /// The checked settings that concern the members.
 #[derive(Clone, Debug)]
@@ -81,9 +81,7 @@ impl Setup {
                 announcement.is_waiting()
                     && announcement.may_found
                     && announcement.own.name.as_ref() == Some(&self.name)
-                    && announcement
-                        .waits_with
-                        .has_weights_of(&FounderNames::default().weighted(&self.weights))
+                    && announcement.waits_with.weights == self.weights
             }
         };
         is_valid.then_some(announcement)
@@ -133,7 +131,7 @@ impl Setup {
         }
 
         announcement.waits_with = match log {
-            Some(_) => FounderNames::default(),
+            Some(_) => FoundingTerms::default(),
             None => self.waits_with(),
         };
         announcement.may_found = false;
@@ -182,13 +180,18 @@ impl Setup {
     }
 
     /// Returns the terms on which this node founds a cluster if it is empty.
-    fn waits_with(&self) -> FounderNames {
+    fn waits_with(&self) -> FoundingTerms {
         if self.joins {
-            FounderNames::join_only()
-        } else if self.waits_for_init {
-            FounderNames::after_init(&self.founders).weighted(&self.weights)
-        } else {
-            FounderNames::new(self.founders.clone()).weighted(&self.weights)
+            return FoundingTerms {
+                only_joins: true,
+                ..FoundingTerms::default()
+            };
+        }
+        FoundingTerms {
+            founders: self.founders.clone(),
+            weights: self.weights.clone(),
+            needs_init: self.waits_for_init,
+            only_joins: false,
         }
     }
 

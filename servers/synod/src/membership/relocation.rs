@@ -89,7 +89,8 @@ mod tests {
                 ..Contact::default()
             });
             let mut volume = Volume {
-                announcement: Announcement::open(file.seal()),
+                announcement: Announcement::open(file.seal(crate::tagged_fields::Version::Tagged))
+                    .map(|it| it.0),
                 ..Volume::default()
             };
             let mut setup = setup(1, false);

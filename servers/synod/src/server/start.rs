@@ -43,7 +43,7 @@ use crate::encoding::stack;
 use crate::endpoint::Rules;
 use crate::engine::{App, InMemory, OnDisk, Raw};
 use crate::error::StartError;
-use crate::membership::TYPES_OF_TABLES;
+use crate::release::TYPES_OF_TABLES;
 use crate::replicated::Replicated;
 use checked::Checked;
 use joined::Joined;
@@ -93,8 +93,8 @@ impl ServerBuilder {
         let mut rules = Rules::of::<D>();
         if D::IS_TABLES {
             self.settings.database_files = FILES_OF_TABLES;
-            rules.release.add_service(TYPES_OF_TABLES);
-            self.settings.engine.build_of_tables = rules.release.build().cloned();
+            rules.release.add_capability(TYPES_OF_TABLES);
+            self.settings.engine.build_of_tables = rules.release.build;
         }
         host(self, Box::new(OnDisk::new(database)), rules).await
     }

@@ -10,6 +10,7 @@ use futures::{AsyncReadExt as _, AsyncWriteExt as _};
 use synod_node::stream::ByteStream;
 
 use crate::failure::printable;
+use crate::tagged_fields::Version;
 use crate::wire::{Message as _, Response};
 
 /// The start of each message. The last byte is the version.
@@ -81,7 +82,7 @@ pub(super) async fn receive_name(stream: &mut impl ByteStream, host: &str) -> io
         refusal.extend(UNRECOGNIZED_NAME);
     } else {
         let why = format!("{host} runs groups: give the name of one, as SERVICE/GROUP");
-        Response::Refused(None, why.into()).write(&mut refusal);
+        Response::Refused(None, why.into()).write(Version::default(), &mut refusal);
     }
     stream.write_all(&refusal).await?;
     // TCP may discard the refusal if the stream is dropped with unread input.

@@ -8,7 +8,8 @@ use super::disk::Drive;
 use super::kernel::Pid;
 use super::process::Process;
 use super::schedule::{Naming, Script};
-use crate::membership::{Bug, Release, Setup};
+use crate::membership::{Bug, Setup};
+use crate::release::Release;
 
 /// The list `peers`. A node has the name that [`name`] gives to its number.
 pub(super) type List = BTreeMap<u64, String>;

@@ -9,12 +9,12 @@ use std::time::Duration;
 
 use bytes::{Buf as _, Bytes, BytesMut};
 use futures::{AsyncRead as _, AsyncWrite as _, AsyncWriteExt as _};
-use synod_core::DecodeError;
 use synod_core::frame::{frame_len, read_frame};
 use synod_node::stream::BoxStream;
 
-use super::Message;
+use super::envelope::{Message, malformed};
 use crate::runtime::Runtime;
+use crate::tagged_fields::Version;
 
 /// The most bytes of a frame beside its payload.
 const ENVELOPE: usize = 128;
@@ -43,6 +43,8 @@ thread_local! {
 /// A stream with buffers for both directions.
 pub(crate) struct Framed {
     stream: BoxStream,
+    /// The version of the client, at the end of a server.
+    peer: Version,
     max_payload: usize,
     /// The longest command of the server, if it has told.
     longest_command: Option<usize>,
@@ -65,6 +67,7 @@ impl Framed {
     pub(crate) fn new(stream: BoxStream) -> Self {
         Self {
             stream,
+            peer: Version::default(),
             max_payload: MAX_PAYLOAD,
             longest_command: None,
             input: Bytes::new(),
@@ -124,7 +127,7 @@ impl Framed {
     /// Returns the next message. The end of the stream is an error.
     pub(crate) fn poll_next<T: Message>(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<T>> {
         let frame = self.poll_frame(cx, |_, _| Poll::Ready(()))?;
-        frame.map(Self::decode)
+        frame.map(|frame| self.decode(frame))
     }
 
     /// Returns the next frame. A long frame is allocated and read only after `admit` has accepted
@@ -156,10 +159,10 @@ impl Framed {
     }
 
     /// Returns the message in a frame.
-    pub(crate) fn decode<T: Message>(mut frame: Bytes) -> io::Result<T> {
+    pub(crate) fn decode<T: Message>(&mut self, mut frame: Bytes) -> io::Result<T> {
         let len = frame.len();
-        let message = read_frame(&mut frame, len).and_then(|(header, body)| T::read(header, body));
-        message.map_err(malformed)
+        let (header, body) = read_frame(&mut frame, len).map_err(malformed)?;
+        T::read(header, body, &mut self.peer)
     }
 
     fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
@@ -215,7 +218,7 @@ impl Framed {
 
     /// Adds a message for the next [`poll_flush`](Self::poll_flush).
     pub(crate) fn push(&mut self, message: &impl Message) {
-        message.write(&mut self.output);
+        message.write(self.peer, &mut self.output);
         self.output_size = self.output_size.max(self.output.capacity());
     }
 
@@ -245,8 +248,4 @@ impl Framed {
     pub(crate) const fn sent(&self) -> u64 {
         self.sent
     }
-}
-
-fn malformed(error: DecodeError) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, error)
 }

@@ -3,6 +3,9 @@
 use std::fs;
 use std::time::Duration;
 
+use bytes::BytesMut;
+use synod::core::GroupId;
+use synod::core::frame::{read_frame, write_frame};
 use synod::{Protocol, ReadLevel};
 use tokio::time::sleep;
 
@@ -15,7 +18,7 @@ use crate::support::{free_address, patient};
 #[derive(Clone, Copy)]
 enum Members {
     WithList,
-    /// Release 0.1.6 has written only the first frame.
+    /// Release 0.1.6 has written only the first frame, and no version in its header.
     WithoutList,
 }
 
@@ -28,8 +31,10 @@ async fn stop(pods: &mut Pods, k: usize, members: Members) {
     if matches!(members, Members::WithoutList) {
         let path = pods.data(k).join("members");
         let bytes = fs::read(&path).unwrap();
-        let length = u32::from_le_bytes(*bytes.first_chunk().unwrap());
-        fs::write(path, &bytes[..8 + length as usize]).unwrap();
+        let (_, positional) = read_frame(&mut bytes.into(), usize::MAX >> 1).unwrap();
+        let mut file = BytesMut::new();
+        write_frame(GroupId(0), &mut file, |out| out.extend(&positional));
+        fs::write(path, file).unwrap();
     }
 }
 

@@ -5,7 +5,8 @@ use std::fmt::Display;
 
 use synod_core::{Instant, NodeId};
 
-use super::{Contacts, Release};
+use super::Contacts;
+use crate::release::{Build, Release};
 
 impl Contacts {
     /// Returns the lowest version of all members, or 0 if one does not run, and that of the members whose release is known.
@@ -29,7 +30,7 @@ impl Contacts {
 
     /// Returns the members that are not known to run the build of this node, with their builds.
     /// Every command asks whether there is one, so this does not allocate for equal builds.
-    pub(crate) fn other_builds(&self) -> impl Iterator<Item = (NodeId, Option<String>)> {
+    pub(crate) fn other_builds(&self) -> impl Iterator<Item = (NodeId, Option<Build>)> {
         let (own, view) = (&self.announcement.own, &self.announcement.view);
         let only_in_log = self.in_log.members().filter(|node| !view.has(*node));
         let others = view
@@ -40,8 +41,8 @@ impl Contacts {
             // A member with a link and without a new announcement may have restarted with any
             // release.
             let earlier = || self.release(node).filter(|_| !self.linked.contains(&node));
-            let build = self.current.get(&node).or_else(earlier).map(Release::build);
-            (build != Some(own.release.build())).then(|| (node, build.flatten().cloned()))
+            let build = self.current.get(&node).or_else(earlier).map(|it| it.build);
+            (build != Some(own.release.build)).then(|| (node, build.flatten()))
         })
     }
 
@@ -54,7 +55,7 @@ impl Contacts {
             .view
             .members()
             .chain(self.in_log.members());
-        let member = members.find(|it| self.release(*it).is_some_and(|it| lacks(it.variants())))?;
+        let member = members.find(|it| self.release(*it).is_some_and(|it| lacks(&it.variants)))?;
         Some(self.label(member))
     }
 
@@ -91,19 +92,19 @@ impl Contacts {
     }
 }
 
-/// Returns the labels of the members that are not known to have a service, if there are any.
+/// Returns the labels of the members that are not known to have a capability, if there are any.
 /// A member that is down counts as it has last run.
-pub(crate) fn without_service(of: &Contacts, service: impl Display) -> Option<Vec<String>> {
+pub(crate) fn without_capability(of: &Contacts, capability: impl Display) -> Option<Vec<String>> {
     let mut members = of.members();
-    members.retain(|node| !has_service(of, *node, &service));
+    members.retain(|node| !has_capability(of, *node, &capability));
     let is_unanimous = members.is_empty() && !of.announcement.view.voters.is_empty();
     (!is_unanimous).then(|| of.sorted_labels(members))
 }
 
-/// Returns whether a member has last announced a release without a service.
-pub(crate) fn is_known_without(of: &Contacts, service: &str) -> bool {
+/// Returns whether a member has last announced a release without a capability.
+pub(crate) fn is_known_without(of: &Contacts, capability: &str) -> bool {
     let mut releases = of.members().into_iter().filter_map(|node| of.release(node));
-    releases.any(|it| !it.has_service(service))
+    releases.any(|it| !it.has_capability(capability))
 }
 
 /// Returns whether all members have last announced the version of this node.
@@ -112,10 +113,13 @@ pub(crate) fn has_one_version(of: &Contacts) -> bool {
     (of.members().into_iter()).all(|node| of.release(node).map(|it| it.version) == own)
 }
 
-fn has_service(of: &Contacts, node: NodeId, service: impl Display) -> bool {
+fn has_capability(of: &Contacts, node: NodeId, capability: impl Display) -> bool {
     // A member with a link and without a new announcement may have restarted with any release.
     let is_known = of.current.contains_key(&node) || !of.linked.contains(&node);
-    is_known && of.release(node).is_some_and(|it| it.has_service(service))
+    is_known
+        && of
+            .release(node)
+            .is_some_and(|it| it.has_capability(capability))
 }
 
 #[cfg(test)]

@@ -77,8 +77,8 @@ mod tests {
     use synod_core::NodeId;
 
     use super::*;
+    use crate::membership::announcement::FoundingTerms;
     use crate::membership::lineage::Lineage;
-    use crate::membership::wire_flags::FounderNames;
 
     /// Returns the rows of the table in the documentation of `relation`.
     fn table() -> Vec<Vec<&'static str>> {
@@ -94,7 +94,10 @@ mod tests {
             let value = |digit: u64| Some(digit % 3).filter(|it| *it > 0);
             let mut it = Announcement::default();
             if number & 1 != 0 {
-                it.waits_with = FounderNames::join_only();
+                it.waits_with = FoundingTerms {
+                    only_joins: true,
+                    ..FoundingTerms::default()
+                };
             }
             it.lineage = (number & 2 != 0).then(Lineage::default);
             it.own.name = (number & 4 != 0).then(|| "a".into());

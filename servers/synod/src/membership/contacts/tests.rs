@@ -1,5 +1,10 @@
+use bytes::Bytes;
+use synod_core::Encode as _;
+use synod_core::frame::HEADER;
+
 use super::*;
-use crate::membership::wire_flags::FounderNames;
+use crate::membership::announcement::FoundingTerms;
+use crate::tagged_fields::Version;
 
 const NOW: Instant = Instant::START;
 
@@ -73,7 +78,9 @@ fn a_nominee_awaits_its_promotion_while_the_survivor_is_the_only_voter() {
         let mut survivor = Contacts::new(own, BTreeMap::new(), Names::new());
         survivor.nominees = nominee.map(|it| vec![NodeId(it)]);
 
-        let said = Announcement::open(survivor.announcement().seal()).unwrap();
+        let said = Announcement::open(survivor.announcement().seal(Version::Tagged))
+            .unwrap()
+            .0;
         contacts.meet(&said, Source::Call, NOW);
         assert_eq!(contacts.is_nominee, awaits, "{said:?}");
     }
@@ -155,19 +162,22 @@ fn a_node_that_has_lost_its_file_outbids_its_earlier_address() {
 fn an_announcement_keeps_its_bytes_and_refuses_damage_and_control_characters() {
     let mut said = announcement(contact(1, "a:1"), Some(7));
     said.view.voters.truncate(1);
-    let sealed = said.seal();
-    let hex = String::from_iter(sealed.iter().map(|byte| format!("{byte:02x}")));
-    assert_eq!(
-        hex,
-        "6600000075ecdcf301000000000000000001000000000000000003000000613a310001000000000000000000000000000000000000000000000000000000000001070000000000000000010000000000000001000000010000000000000000000000000000000000000000000000"
-    );
-    assert_eq!(Announcement::open(sealed.clone()), Some(said.clone()));
-    assert!((0..sealed.len()).all(|end| Announcement::open(sealed.slice(..end)).is_none()));
+    let released = "6600000075ecdcf301000000000000000001000000000000000003000000613a310001000000000000000000000000000000000000000000000000000000000001070000000000000000010000000000000001000000010000000000000000000000000000000000000000000000";
+    let byte = |at| u8::from_str_radix(&released[at..at + 2], 16).unwrap();
+    let released = Bytes::from_iter((0..released.len()).step_by(2).map(byte));
+    let open = |sealed| Announcement::open(sealed).map(|(it, _)| it);
+    assert_eq!(open(released.clone()), Some(said.clone()));
+    assert!((0..released.len()).all(|end| open(released.slice(..end)).is_none()));
+    assert_eq!(said.to_bytes(), released[HEADER..]);
+
     said.protocol = Some("zab".into());
-    assert_eq!(said.seal()[8..], [&sealed[8..], b"\x03\0\0\0zab"].concat());
-    assert_eq!(Announcement::open(said.seal()), Some(said.clone()));
+    assert_eq!(
+        said.to_bytes(),
+        [&released[HEADER..], b"\x03\0\0\0zab"].concat()
+    );
+    assert_eq!(open(said.seal(Version::Tagged)), Some(said.clone()));
     said.own.name = Some("a\u{1b}[2J".into());
-    assert_eq!(Announcement::open(said.seal()), None);
+    assert_eq!(open(said.seal(Version::Tagged)), None);
 }
 
 #[test]
@@ -187,7 +197,10 @@ fn a_named_node_that_lists_itself_as_any_interface_is_reached_at_its_listed_addr
 fn a_waiting_node_tells_others_for_a_while_that_a_cluster_has_called() {
     let waiting = Announcement {
         own: contact(9, "a:1"),
-        waits_with: FounderNames::new(vec!["a".into()]),
+        waits_with: FoundingTerms {
+            founders: vec!["a".into()],
+            ..FoundingTerms::default()
+        },
         ..Announcement::default()
     };
     let mut contacts = Contacts::new(waiting, BTreeMap::new(), Names::new());

@@ -4,7 +4,7 @@ use synod_core::machine::Rng;
 
 use super::*;
 use crate::membership::Contact;
-use crate::membership::wire_flags::FounderNames;
+use crate::membership::announcement::FoundingTerms;
 
 #[derive(Clone, Copy, PartialEq)]
 enum Bug {
@@ -58,7 +58,10 @@ impl World {
             name: Some(format!("p{k}")),
             ..Contact::default()
         };
-        let waits_with = FounderNames::new(listed.keys().cloned().collect());
+        let waits_with = FoundingTerms {
+            founders: listed.keys().cloned().collect(),
+            ..FoundingTerms::default()
+        };
         Node {
             announcement: Announcement {
                 own,
@@ -114,7 +117,7 @@ impl World {
         }
         if let Arrival::Found(founders) = arrival {
             node.announcement.founders = founders;
-            node.announcement.waits_with.clear();
+            node.announcement.waits_with = FoundingTerms::default();
         }
     }
 
@@ -216,7 +219,7 @@ fn a_node_joins_neither_of_two_clusters_even_if_one_falls_silent() {
         let mut answers = BTreeMap::new();
         for (k, (key, id)) in voters.iter().enumerate() {
             let mut announcement = nodes[k].announcement.clone();
-            announcement.waits_with.clear();
+            announcement.waits_with = FoundingTerms::default();
             announcement.key = Some(*key);
             announcement.own.node = NodeId(*id);
             announcement.view.voters.push(NodeId(*id));

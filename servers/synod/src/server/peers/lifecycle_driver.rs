@@ -27,6 +27,7 @@ use crate::server::settings::Settings;
 use crate::server::shutdown_guard::InUse;
 use crate::server::storage::data_directory;
 use crate::status::names;
+use crate::tagged_fields::Version;
 use crate::{durable, recovery_order};
 
 /// The ticks after which a quiet link gets a ping, and within which its peer must answer.
@@ -190,13 +191,13 @@ impl Io {
         announcement: Box<Announcement>,
     ) -> Input {
         let peer = peer.unwrap_or(ANY_NODE);
-        let request = PeerRequest::Announcement(announcement).into_bytes();
+        let request = PeerRequest::Announcement(announcement, Version::default()).into_bytes();
         let reply = match self.links.inquire(peer, &address, request).await {
             Ok((from, _)) if ![from, ANY_NODE].contains(&peer) => {
                 Reply::Failed(Cause::OtherNode(from))
             }
             Ok((from, answer)) => match announcement_of(from, answer) {
-                Some(announcement) => Reply::Announcement(Box::new(announcement)),
+                Some((announcement, _)) => Reply::Announcement(Box::new(announcement)),
                 None => Reply::Failed("its answer is unreadable".into()),
             },
             // In TLS 1.3, the caller learns of a rejection only when it reads the answer.

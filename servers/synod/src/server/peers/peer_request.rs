@@ -13,6 +13,7 @@ use crate::engine::{Comparisons, Part, Shared, Transfer};
 use crate::failure::BUSY;
 use crate::membership::{Announcement, Lifecycle};
 use crate::runtime::{Runtime, lock};
+use crate::tagged_fields::Version;
 use crate::wire::{CHUNK_TIMEOUT, Operation, Request};
 
 // The words with which requests begin. No announcement begins with one, so a release that does not
@@ -34,7 +35,9 @@ pub(crate) const MAX_COMMANDS: usize = 1024;
 /// A request of one node to another.
 pub(crate) enum PeerRequest {
     /// The sender's announcement. The answer is that of the receiver.
-    Announcement(Box<Announcement>),
+    ///
+    /// The version is that of the other end, as far as it is known.
+    Announcement(Box<Announcement>, Version),
     /// Asks for the digest of the state at an entry. The answer is an [`Outcome`].
     Digest { index: LogIndex, version: u32 },
     /// A part of the snapshot that repairs the receiver. Beyond [`PART`] bytes, it counts as several
@@ -62,7 +65,7 @@ type Outcome = Result<u64, (String, u64)>;
 impl PeerRequest {
     pub(crate) fn into_bytes(self) -> Bytes {
         let (word, fields) = match self {
-            Self::Announcement(announcement) => return stamped(*announcement),
+            Self::Announcement(announcement, reader) => return stamped(*announcement, reader),
             Self::Digest { index, version } => (DIGEST, (index, version).to_bytes()),
             Self::SnapshotPart {
                 transfer,
@@ -116,8 +119,8 @@ impl PeerRequest {
         } else if let Some(fields) = after(OUTPUT) {
             u64::decode_all(fields).ok().map(Self::Output)
         } else {
-            announcement_of(from, bytes)
-                .map(|announcement| Self::Announcement(Box::new(announcement)))
+            let (announcement, sender) = announcement_of(from, bytes)?;
+            Some(Self::Announcement(Box::new(announcement), sender))
         }
     }
 }
@@ -135,10 +138,9 @@ impl Responder {
     pub(crate) fn answer(&self, from: NodeId, request: Bytes) -> Option<Bytes> {
         let own_version = self.rules.release.version;
         let outcome = match PeerRequest::decode(from, request)? {
-            PeerRequest::Announcement(announcement) => {
-                return Some(stamped(
-                    lock(&self.lifecycle).answer(&announcement, self.runtime.now()),
-                ));
+            PeerRequest::Announcement(call, caller) => {
+                let answer = lock(&self.lifecycle).answer(&call, self.runtime.now());
+                return Some(stamped(answer, caller));
             }
             PeerRequest::Readings(commands) => {
                 let read = |command| self.rules.reading(command);
@@ -181,14 +183,14 @@ impl Responder {
 }
 
 /// Seals an announcement with the present time.
-fn stamped(mut announcement: Announcement) -> Bytes {
+fn stamped(mut announcement: Announcement, reader: Version) -> Bytes {
     announcement.unix_ms = unix_ms(lockstep::system_time());
-    announcement.seal()
+    announcement.seal(reader)
 }
 
 /// Reads an announcement, which must be that of `from`.
-pub(crate) fn announcement_of(from: NodeId, sealed: Bytes) -> Option<Announcement> {
-    Announcement::open(sealed).filter(|announcement| announcement.own.node == from)
+pub(crate) fn announcement_of(from: NodeId, sealed: Bytes) -> Option<(Announcement, Version)> {
+    Announcement::open(sealed).filter(|(announcement, _)| announcement.own.node == from)
 }
 
 fn digest(own: &Comparisons, index: LogIndex) -> Outcome {

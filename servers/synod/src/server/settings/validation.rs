@@ -6,7 +6,8 @@ use super::Settings;
 use super::exposure::Exposure;
 use crate::addresses::{Names, check_tcp, items, parse_name, parse_names};
 use crate::error::StartError;
-use crate::membership::{Release, Setup};
+use crate::membership::Setup;
+use crate::release::Release;
 use crate::server::protocol::Protocol;
 
 /// Checks the settings of this crate, and returns those that concern the members.

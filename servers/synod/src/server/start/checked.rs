@@ -7,7 +7,8 @@ use synod_node::stream::StreamConfigBuilder;
 use crate::endpoint::Rules;
 use crate::engine::App;
 use crate::error::StartError;
-use crate::membership::{FORMAT_2, SECRET, Setup};
+use crate::membership::Setup;
+use crate::release::{FORMAT_2, SECRET};
 use crate::runtime::Runtime;
 use crate::server::builder::{Adjustments, ServerBuilder, WrapStorage, adjusted, ignored_settings};
 use crate::server::protocol::Builders;
@@ -52,11 +53,11 @@ impl Checked {
                 let why = format!("`{service}` needs a state for `start` or `start_durable`");
                 return Err(refused(why));
             }
-            rules.release.add_service(service);
+            rules.release.add_capability(service);
         }
         if app.is_typed() {
-            rules.release.add_service(FORMAT_2);
-            rules.release.add_service(SECRET);
+            rules.release.add_capability(FORMAT_2);
+            rules.release.add_capability(SECRET);
         }
         let setup = validation::check(&settings, rules.release.clone())?;
         check_group(&settings)?;

@@ -21,6 +21,7 @@ use crate::files::{DataDirectory, OWN_STORAGE};
 use crate::membership::{Announcement, Volume};
 use crate::recovery_order::Step;
 use crate::server::protocol::{Protocol, examine};
+use crate::tagged_fields::Version;
 
 /// The file with the name of the cluster. The log has the node and the protocol.
 const NAME: &str = "cluster";
@@ -136,7 +137,8 @@ pub(crate) fn clear_if_unused(directory: &Path, config: WalConfig) -> io::Result
     let log = wal::inspect(directory, config);
     let announcement = fs::read(directory.join(MEMBERS)).ok();
     let announcement = announcement.and_then(|it| Announcement::open(it.into()));
-    if matches!(log, Err(StorageError::InUse { .. })) && !announcement.is_some_and(|it| it.has_data)
+    if matches!(log, Err(StorageError::InUse { .. }))
+        && !announcement.is_some_and(|(it, _)| it.has_data)
     {
         let why = "it is in use, and a restore needs an empty directory: stop its node first";
         return Err(io::Error::other(why));
@@ -244,12 +246,13 @@ pub(crate) fn stored_wording(path: &DataDirectory) -> Wording {
 }
 
 pub(crate) fn read_announcement(path: &DataDirectory) -> Option<Announcement> {
-    Announcement::open(path.read(MEMBERS).ok()?.into())
+    let (announcement, _) = Announcement::open(path.read(MEMBERS).ok()?.into())?;
+    Some(announcement)
 }
 
 pub(crate) fn store_announcement(
     path: &DataDirectory,
     announcement: &Announcement,
 ) -> io::Result<()> {
-    path.replace(MEMBERS, announcement.seal())
+    path.replace(MEMBERS, announcement.seal(Version::Tagged))
 }

@@ -16,6 +16,7 @@ use crate::Context;
 use crate::durable::{Durable, Export, Result};
 use crate::encoding::{decode, encode_answer};
 use crate::engine::{Control, Engine, News, OnDisk, Options, Reader};
+use crate::release::Build;
 use crate::secret::Secret;
 use crate::wire::digest;
 
@@ -68,7 +69,7 @@ impl<D: Durable<Command: Debug, Response: Debug>> Node<'_, D> {
     fn take(&mut self, position: usize, step: &Step) -> Result<Seen> {
         let (engine, index) = (&mut self.engine, LogIndex(position as u64 + 1));
         if position == 0 {
-            engine.control(index, Control::Builds(vec!["any".into()]), false)?;
+            engine.control(index, Control::Builds(vec![Build(0)]), false)?;
             if D::IS_TABLES {
                 // The limit of keys begins with the secret.
                 engine.control(index, Control::Secret(Secret(0, 0)), false)?;
