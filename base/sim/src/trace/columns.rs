@@ -32,7 +32,7 @@ impl fmt::Display for Columns<'_> {
                 What::Send { to, .. } => format!(">{} {}", peer(to), step.text),
                 What::Receive { from, .. } => format!("{}> {}", peer(from), step.text),
                 What::Lost { to, .. } => format!(">{} LOST {}", peer(to), step.text),
-                What::Name | What::Facts | What::Log { .. } => continue,
+                what if what.is_for_pages() => continue,
                 _ => step.text.replace('\n', " "),
             };
             write!(f, "{}", Moment(step.at))?;

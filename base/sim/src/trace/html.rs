@@ -32,6 +32,8 @@ fn json(trace: &Trace, step: &Step) -> String {
             role, committed, ..
         } => format!(r#","role":"{role}","committed":{committed}"#),
         What::Log { first, durable } => format!(r#","first":{first},"durable":{durable}"#),
+        What::Wire { to, is_broken } => format!(r#","to":{to},"isBroken":{is_broken}"#),
+        What::Rewind { to } => format!(r#","to":{to}"#),
         _ => String::new(),
     };
     let (at, kind, text) = (step.at / 1_000, step.what.name(), quoted(&step.text));

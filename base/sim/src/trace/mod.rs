@@ -126,6 +126,18 @@ pub enum What {
         /// The index up to which entries are on disk.
         durable: u64,
     },
+    /// The direction from a node to another begins or ceases to lose all messages.
+    Wire {
+        /// The index of the receiver.
+        to: usize,
+        /// Whether messages are lost from now on.
+        is_broken: bool,
+    },
+    /// The nodes and the network return to an earlier state, for another outcome.
+    Rewind {
+        /// The number of steps that had led to that state, with the dropped ones.
+        to: u64,
+    },
 }
 
 impl What {
@@ -153,7 +165,17 @@ impl What {
             Self::Caption => "caption",
             Self::Facts => "facts",
             Self::Log { .. } => "log",
+            Self::Wire { .. } => "wire",
+            Self::Rewind { .. } => "rewind",
         }
+    }
+
+    /// Returns whether only a page shows steps of this kind.
+    const fn is_for_pages(self) -> bool {
+        matches!(
+            self,
+            Self::Name | Self::Facts | Self::Log { .. } | Self::Wire { .. } | Self::Rewind { .. }
+        )
     }
 }
 
@@ -259,7 +281,7 @@ impl fmt::Display for Trace {
                     writeln!(f, "{at}  {name} -> {to} LOST {}", step.text)?;
                 }
                 What::Send { .. } | What::State { .. } => {}
-                What::Name | What::Facts | What::Log { .. } => {}
+                what if what.is_for_pages() => {}
                 _ if name.is_empty() => writeln!(f, "{at}  {}", step.text)?,
                 _ => writeln!(f, "{at}  {name} {}", step.text)?,
             }

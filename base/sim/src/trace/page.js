@@ -7,12 +7,15 @@
  * @typedef {Common & { kind: "send" | "receive" | "lost", message: number, peer: number }} Message
  * @typedef {Common & { kind: "state", role: string, committed: number }} State
  * @typedef {Common & { kind: "log", first: number, durable: number }} Log
+ * @typedef {Common & { kind: "wire", to: number, isBroken: boolean }} Wire
+ * @typedef {Common & { kind: "rewind", to: number }} Rewind
  * @typedef {"start" | "crash" | "pause" | "resume" | "disk" | "apply" | "link" | "detail" | "client" | "fault"} Action
  * @typedef {Common & { kind: Action | "broken" | "name" | "chapter" | "caption" | "facts" }} Note
- * @typedef {Message | State | Log | Note} Step
+ * @typedef {Message | State | Log | Wire | Rewind | Note} Step
  */
 /** @typedef {{ head: Step, start: number, end: number, chapter: string[], isMark: boolean }} Frame */
 /** @typedef {{ life: string, state?: State, log?: Log, facts?: string, latest?: Step }} NodeView */
+/** @typedef {(from: number, to: number) => boolean} IsBroken */
 
 /** The most items of a list, and the most characters of a text, that the document gets. */
 const MOST_ITEMS = 300;
@@ -26,7 +29,7 @@ const MOST_PADDING = 6;
 /** The colours of terms. Red is kept for failures. */
 const HUES = [185, 220, 35, 280, 150, 320];
 /** The kinds of steps that describe, and in which nothing happens. */
-const DESCRIPTIONS = new Set(["name", "chapter", "state", "log", "facts"]);
+const DESCRIPTIONS = new Set(["name", "chapter", "state", "log", "facts", "wire", "rewind"]);
 const FAULTS = new Set(["crash", "pause", "fault", "broken"]);
 
 const $ = (/** @type {string} */ id) => /** @type {HTMLElement} */ (document.getElementById(id));
@@ -83,6 +86,16 @@ function splitIntoFrames() {
   return all;
 }
 
+/**
+ * Returns the steps before `end`, without those that a rewind has undone.
+ * @returns {Step[]}
+ */
+function past(/** @type {number} */ end) {
+  const all = steps.slice(0, Math.max(0, end));
+  const rewind = all.findLast((step) => step.kind === "rewind");
+  return rewind ? [...past(rewind.to - dropped), ...all.slice(all.indexOf(rewind) + 1)] : all;
+}
+
 /** Returns the cluster before the step `end`. This takes milliseconds, so nothing is cached. */
 function replay(/** @type {number} */ end) {
   /** @type {NodeView[]} */
@@ -91,19 +104,24 @@ function replay(/** @type {number} */ end) {
   const world = { life: "" };
   /** @type {Map<number, Message>} */
   const flights = new Map();
-  for (const step of steps.slice(0, end)) {
+  /** @type {Map<string, boolean>} */
+  const wires = new Map();
+  for (const step of past(end)) {
     const view = (typeof step.who === "number" && views[step.who]) || world;
     if (step.kind === "send") flights.set(step.message, step);
     else if (step.kind === "receive" || step.kind === "lost") flights.delete(step.message);
     else if (step.kind === "state") view.state = step;
     else if (step.kind === "log") view.log = step;
     else if (step.kind === "facts") view.facts = step.text;
+    else if (step.kind === "wire") wires.set(`${step.who} ${step.to}`, step.isBroken);
     else if (step.kind === "crash") view.life = "down";
     else if (step.kind === "pause") view.life = "paused";
     else if (step.kind === "start" || step.kind === "resume") view.life = "";
     if (!DESCRIPTIONS.has(step.kind)) view.latest = step;
   }
-  return { views, world, flights: [...flights.values()] };
+  /** @type {IsBroken} */
+  const isBroken = (from, to) => wires.get(`${from} ${to}`) ?? false;
+  return { views, world, flights: [...flights.values()], isBroken };
 }
 
 // Words.
@@ -118,6 +136,21 @@ function sentence(/** @type {Step} */ step) {
   if (step.kind === "receive") return `${name} receives from ${nameOf(step.peer)}: ${step.text}`;
   if (step.kind === "lost") return `A message from ${name} to ${nameOf(step.peer)} is lost: ${step.text}`;
   return name && step.kind !== "caption" ? `${name} ${step.text}` : step.text;
+}
+
+/** Returns each pair of these nodes once. */
+function pairs(/** @type {number[]} */ among) {
+  return among.flatMap((one, index) => among.slice(index + 1).map((other) => [one, other]));
+}
+
+/** Lists the broken links between nodes that are up. */
+function describeCuts(/** @type {NodeView[]} */ views, /** @type {IsBroken} */ isBroken) {
+  const cuts = pairs([...views.keys()].filter((node) => views[node].life !== "down")).flatMap(([one, other]) => {
+    const [from, to] = isBroken(one, other) ? [one, other] : [other, one];
+    if (!isBroken(from, to)) return [];
+    return `${nameOf(from)}\u00a0${isBroken(to, from) ? "↔" : "→"}\u00a0${nameOf(to)}`;
+  });
+  return cuts.length > 0 ? `Broken links: ${cuts.join(", ")}` : "";
 }
 
 function lines(text = "") {
@@ -231,28 +264,48 @@ function seat(/** @type {number} */ node) {
   return { x: 120 * Math.sin(angle), y: -108 * Math.cos(angle), label, half: Math.max(21, 4 * label.length + 6) };
 }
 
-/** Draws a message beside its wire, so that the two directions do not overlap. */
-function drawArrow(/** @type {Message} */ { kind, who, peer }) {
-  const [from, to] = (kind === "receive" ? [peer, Number(who)] : [Number(who), peer]).map(seat);
+/** Returns the way between the outlines of two nodes, along the x-axis of `transform`. */
+function way(/** @type {number[]} */ ends) {
+  const [from, to] = ends.map(seat);
   const angle = Math.atan2(to.y - from.y, to.x - from.x);
   const edge = (/** @type {number} */ half) => 26 + (half - 21) * Math.abs(Math.cos(angle));
   const start = edge(from.half);
   const length = Math.hypot(to.x - from.x, to.y - from.y) - start - edge(to.half);
+  return { start, length, transform: `translate(${from.x} ${from.y}) rotate(${(angle * 180) / Math.PI})` };
+}
+
+/** Draws a message beside its wire, so that the two directions do not overlap. */
+function drawArrow(/** @type {Message} */ { kind, who, peer }) {
+  const { start, length, transform } = way(kind === "receive" ? [peer, Number(who)] : [Number(who), peer]);
   const tip = start + length * { send: 0.75, lost: 0.5, receive: 1 }[kind];
   return svg(
     "g",
-    { class: kind, transform: `translate(${from.x} ${from.y}) rotate(${(angle * 180) / Math.PI}) translate(0 6)` },
+    { class: kind, transform: `${transform} translate(0 6)` },
     svg("path", { class: "shaft", d: `M${start} 0H${tip}` }),
     svg("path", { d: kind === "lost" ? `M${tip - 5} -5l10 10m0 -10l-10 10` : `M${tip - 8} -5l8 5l-8 5` }),
   );
 }
 
-function drawRing(/** @type {NodeView[]} */ views, /** @type {Message[]} */ messages) {
-  const seats = [...views.keys()].map(seat);
-  const wires = seats.flatMap((one, node) => seats.slice(0, node).map(({ x, y }) => `M${one.x} ${one.y}L${x} ${y}`));
+/** Draws a wire if a direction works, and a dead end at the sender of each direction that does not. */
+function drawLink(/** @type {number[]} */ ends, /** @type {IsBroken} */ isBroken) {
+  const cuts = [ends, ends.toReversed()].filter(([from, to]) => isBroken(from, to));
+  const deadEnds = cuts.map(way).map(({ start, length, transform }) => {
+    return svg("path", { class: "cut", transform, d: `M${start - 5} 0H${start + length / 5}m0 -4v8` });
+  });
+  if (cuts.length === 2) return deadEnds;
+
+  const [from, to] = ends.map(seat);
+  return [svg("path", { class: "wire", d: `M${from.x} ${from.y}L${to.x} ${to.y}` }), ...deadEnds];
+}
+
+/** @type {(views: NodeView[], messages: Message[], isBroken: IsBroken) => Element[]} */
+const drawRing = (views, messages, isBroken) => {
+  const shown = [...views.keys()];
+  const links = pairs(shown).flatMap((ends) => drawLink(ends, isBroken));
   const distinct = new Map(messages.map((it) => [`${it.kind} ${it.who} ${it.peer}`, it]));
   const arrows = [...distinct.values()].filter((it) => it.who !== it.peer).map(drawArrow);
-  const badges = seats.map(({ x, y, label, half }, node) => {
+  const badges = shown.map((node) => {
+    const { x, y, label, half } = seat(node);
     const outline = svg("rect", { x: x - half, y: y - 21, width: 2 * half, height: 42, rx: 21 });
     return svg(
       "g",
@@ -261,8 +314,8 @@ function drawRing(/** @type {NodeView[]} */ views, /** @type {Message[]} */ mess
       svg("text", { x, y, "font-size": label.length > 3 ? 13 : 17 }, label),
     );
   });
-  return [svg("path", { class: "wire", d: wires.join("") }), ...arrows, ...badges];
-}
+  return [...links, ...arrows, ...badges];
+};
 
 /** Lists the frames around the current one. Other chapters are folded, unless the reader searches. */
 function showList() {
@@ -287,7 +340,7 @@ function showList() {
 
 function show() {
   const { head, start, end, chapter } = frames[current];
-  const [before, { views, world, flights }] = [replay(start || end), replay(end)];
+  const [before, { views, world, flights, isBroken }] = [replay(start || end), replay(end)];
   const events = steps.slice(start, end).filter(({ kind }) => kind !== "caption" && !DESCRIPTIONS.has(kind));
   const broken = events.find((step) => step.kind === "broken");
 
@@ -300,7 +353,8 @@ function show() {
 
   const ended = events.filter((step) => "peer" in step).filter((step) => step.kind !== "send");
   const route = (/** @type {Message} */ it) => html("b", "", `${nameOf(it.who)} → ${nameOf(it.peer)} `);
-  $("ring").replaceChildren(...drawRing(views, [...flights, ...ended]));
+  $("ring").replaceChildren(...drawRing(views, [...flights, ...ended], isBroken));
+  $("cuts").textContent = printable(describeCuts(views, isBroken));
   $("flights").replaceChildren(...capped("li", flights, (it) => html("li", "", route(it), it.text)));
   const others = events.filter((step) => step !== broken);
   $("events").replaceChildren(...capped("li", others, (it) => html("li", it.kind, sentence(it))));
@@ -381,6 +435,7 @@ $("title").textContent = document.title;
 $("origin").textContent = `· a run of the real code${dropped > 0 ? `, without its first ${dropped} steps` : ""}`;
 Object.assign($("cause"), { hidden: firstBroken < 0, href: `#${brokenFrame + 1}` });
 $("skip").title = kinds.has("chapter") ? "To the outcome of a chapter" : "To the next fault";
+$("cut-key").hidden = !kinds.has("wire");
 $("stage").hidden = nodes.length === 0;
 $("legend").hidden = !steps.some((step) => step.kind === "log" && step.text);
 for (const id of ["network", "messages"]) $(id).hidden = !kinds.has("send") && !kinds.has("receive");

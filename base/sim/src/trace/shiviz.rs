@@ -24,7 +24,7 @@ impl fmt::Display for ShiViz<'_> {
         let mut sent: BTreeMap<u64, Vec<u64>> = BTreeMap::new();
         for step in &trace.steps {
             let Who::Node(place) = step.who else { continue };
-            if matches!(step.what, What::Name | What::Facts | What::Log { .. }) {
+            if step.what.is_for_pages() {
                 continue;
             }
             if let What::Receive { message, .. } = step.what
