@@ -106,6 +106,8 @@ pub struct Cluster<P: Protocol> {
 
     /// All messages that nodes have sent, in order.
     pub sent: Vec<Envelope<Message<P>>>,
+    /// The messages of nodes that machines have received, in order, if a test asks for them.
+    pub received: Option<Vec<Envelope<Message<P>>>>,
     /// All effects of all nodes and starts, in order.
     pub history: Vec<(Instant, NodeId, Effect<P>)>,
 
@@ -136,6 +138,7 @@ impl<P: Protocol> Cluster<P> {
             stuck: Vec::new(),
             hung: Vec::new(),
             sent: Vec::new(),
+            received: None,
             history: Vec::new(),
             links: BTreeMap::new(),
             last_link: LinkId(0),

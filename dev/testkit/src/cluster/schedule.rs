@@ -36,10 +36,20 @@ impl<P: Protocol> Cluster<P> {
             && self.nodes.get(&envelope.to).is_some_and(|node| node.up)
             && let Some(&link) = self.links.get(&way)
         {
+            if let Some(received) = &mut self.received {
+                received.push(envelope.clone());
+            }
             self.input(envelope.to, |machine, now| {
                 machine.step(now, Envelope { link, ..envelope });
             });
         }
+    }
+
+    /// Returns whether a link is up, is not cut in this direction, and ends at a running node.
+    pub fn reaches(&self, from: NodeId, to: NodeId) -> bool {
+        !self.cut.contains(&(from, to))
+            && self.links.contains_key(&(from, to))
+            && self.nodes.get(&to).is_some_and(|node| node.up)
     }
 
     /// Gives a node a message that no node has sent, whatever the faults. If no link is up, the

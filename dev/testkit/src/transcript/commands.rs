@@ -2,15 +2,17 @@
 
 use synod_core::NodeId;
 
+use super::frames::Frame;
 use super::names::number;
-use super::scene::{Frame, Row, Scene};
+use super::scene::{Row, Scene};
 use super::stage::{Done, Letter, Play, Stage};
+use super::witness::Testimony;
 use crate::cluster::ms;
 
 impl<P: Play> Scene for Stage<P> {
     fn act(&mut self, line: &str) -> Result<Vec<String>, String> {
         self.told.clear();
-        self.shown.clear();
+        self.film.shown.clear();
         let words = Vec::from_iter(line.split_whitespace());
         let quiet = words.strip_prefix(&["quietly"]);
         self.is_quiet = quiet.is_some();
@@ -35,9 +37,15 @@ impl<P: Play> Scene for Stage<P> {
     }
 
     fn frames(&mut self, _: Vec<String>) -> Vec<Frame> {
+        // A failure may have ended `pass` early.
         self.is_passing = false;
+        self.is_time_lapse = false;
         self.take_frame(None, &[]);
-        std::mem::take(&mut self.frames)
+        std::mem::take(&mut self.film.frames)
+    }
+
+    fn testify(&mut self) -> Testimony {
+        self.testimony()
     }
 }
 
@@ -119,7 +127,10 @@ impl<P: Play> Stage<P> {
             ["repeat", pattern @ ..] => {
                 let letters = self.take(pattern)?;
                 self.cluster.network.extend(letters.iter().cloned());
-                self.deliver(letters)?;
+                // A frame would count the copies that wait as further messages in flight.
+                for letter in letters {
+                    self.deliver(vec![letter])?;
+                }
             }
             ["delay", pattern @ ..] => {
                 let letters = self.take(pattern)?;
@@ -189,7 +200,8 @@ impl<P: Play> Stage<P> {
         self.crash(name, kept)
     }
 
-    /// Advances the time of all nodes. Messages arrive at once.
+    /// Advances the time of all nodes. Messages arrive at once. Those in flight, and the answers to
+    /// them, get a frame each; those of timers can be thousands, so they share one.
     fn pass(&mut self, millis: u64) -> Done {
         if millis > 600_000 {
             return Err(format!("at most 600000 ms pass at once, not {millis}"));
@@ -197,6 +209,7 @@ impl<P: Play> Stage<P> {
         let end = self.cluster.now + ms(millis);
         self.is_passing = true;
         self.settle(|_| true)?;
+        self.is_time_lapse = true;
         while let Some(at) = self.cluster.next_event().filter(|at| *at <= end) {
             self.cluster.now = at;
             self.cluster.tick();
@@ -204,6 +217,7 @@ impl<P: Play> Stage<P> {
             self.settle(|_| true)?;
         }
         self.cluster.now = end;
+        self.is_time_lapse = false;
         self.is_passing = false;
         Ok(())
     }
@@ -233,7 +247,7 @@ impl<P: Play> Stage<P> {
         );
         let mut taken = Vec::new();
         let mut rest: Vec<Letter<P>> = Vec::new();
-        for letter in std::mem::take(&mut self.cluster.network) {
+        for letter in self.cluster.network.clone() {
             let message = P::message(self, &letter.message);
             let is_word = |end: &str| end.is_empty() || end.starts_with([' ', ',']);
             let matches = from.is_none_or(|id| id == letter.from)

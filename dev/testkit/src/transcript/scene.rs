@@ -6,6 +6,8 @@ use synod_core::LogIndex;
 use synod_core::replicated_log::{Entry, Stamp};
 use synod_sim::trace::What;
 
+use super::frames::Frame;
+use super::witness::Testimony;
 use crate::cluster::{Log, Logs, Node};
 
 /// The algorithms by their word after `start`.
@@ -30,22 +32,11 @@ pub trait Scene {
             ..Frame::default()
         }]
     }
-}
 
-/// A message: the rows of its sender and its receiver, and its text.
-pub type Flight = (usize, usize, String);
-
-/// A moment of a run.
-#[derive(Clone, Default)]
-pub struct Frame {
-    /// The message that has just arrived.
-    pub received: Option<Flight>,
-    /// The outputs since the previous frame, except those in `flying`.
-    pub told: Vec<String>,
-    /// The nodes.
-    pub rows: Vec<Row>,
-    /// The messages in flight.
-    pub flying: Vec<Flight>,
+    /// Returns what the network has done since the last call, for tests of the frames.
+    fn testify(&mut self) -> Testimony {
+        Testimony::default()
+    }
 }
 
 /// The state of a node.

@@ -6,8 +6,9 @@ use std::fmt::Debug;
 use synod_core::machine::Envelope;
 use synod_core::{Instant, Machine, NodeId};
 
+use super::frames::Film;
 use super::names::Names;
-use super::scene::{Frame, Row, Scene, bug_named};
+use super::scene::{Row, Scene, bug_named};
 use crate::cluster::{Cluster, Effect, Event, Message, Polling, Protocol, Record};
 
 /// The result of a command. The error is a description without the position in the file.
@@ -109,14 +110,16 @@ pub struct Stage<P: Play> {
     pub is_quiet: bool,
     /// Whether time passes for all nodes.
     pub(super) is_passing: bool,
+    /// Whether deliveries share the next frame, instead of getting one each.
+    pub(super) is_time_lapse: bool,
     /// The directions (from, to) in which messages are lost when they are sent.
     pub(super) lossy: Vec<(NodeId, NodeId)>,
     /// The messages that only `late` delivers.
     pub(super) delayed: Vec<Letter<P>>,
     pub(super) remembered: BTreeMap<String, Self>,
-    /// The moments of the present command, and the outputs that they show.
-    pub(super) frames: Vec<Frame>,
-    pub(super) shown: Vec<String>,
+    pub(super) film: Film,
+    /// The number of the cluster's sent messages at the last testimony.
+    pub(super) witnessed: Option<usize>,
 }
 
 impl<P: Play> Stage<P> {
@@ -131,11 +134,12 @@ impl<P: Play> Stage<P> {
             told: Vec::new(),
             is_quiet: false,
             is_passing: false,
+            is_time_lapse: false,
             lossy: Vec::new(),
             delayed: Vec::new(),
             remembered: BTreeMap::new(),
-            frames: Vec::new(),
-            shown: Vec::new(),
+            film: Film::default(),
+            witnessed: None,
         }
     }
 
@@ -153,6 +157,11 @@ impl<P: Play> Stage<P> {
         P::meet(&mut stage)?;
         stage.is_passing = false;
         stage.told.clear();
+        // A page begins with the messages that are still in flight.
+        stage.film = Film {
+            sent: stage.cluster.sent.len(),
+            ..Film::default()
+        };
         Ok(Box::new(stage))
     }
 
@@ -166,13 +175,19 @@ impl<P: Play> Stage<P> {
     /// Delivers messages, and reports the effects of each.
     pub fn deliver(&mut self, letters: Vec<Letter<P>>) -> Done {
         for (index, letter) in letters.iter().enumerate() {
-            if self.frames.is_empty() && !self.told.is_empty() {
+            let has_acted = !self.told.is_empty() || self.film.sent < self.cluster.sent.len();
+            if self.film.frames.is_empty() && has_acted && !self.is_passing {
                 self.take_frame(None, &letters[index..]);
             }
+            let mut arrival = None;
+            if self.cluster.reaches(letter.from, letter.to) {
+                arrival = self.flight(letter);
+            }
+            self.film.received.extend(arrival.clone());
             self.cluster.deliver(letter.clone());
             let done = self.report();
-            if !self.cluster.cut.contains(&(letter.from, letter.to)) {
-                self.take_frame(Some(letter), &letters[index + 1..]);
+            if arrival.is_some() && !self.is_time_lapse {
+                self.take_frame(arrival, &letters[index + 1..]);
             }
             done?;
         }
@@ -240,26 +255,6 @@ impl<P: Play> Stage<P> {
         if has_stored { P::law(self) } else { Ok(()) }
     }
 
-    /// Records the present moment. The messages in `next` have left the network and not arrived.
-    pub(super) fn take_frame(&mut self, received: Option<&Letter<P>>, next: &[Letter<P>]) {
-        if self.is_passing {
-            return;
-        }
-        let flight = |it: &Letter<P>| {
-            let text = P::message(self, &it.message);
-            (it.from.0 as usize - 1, it.to.0 as usize - 1, text)
-        };
-        let flying = [next, &self.cluster.network, &self.delayed].concat();
-        let told = self.told.iter().filter(|it| !self.shown.contains(it));
-        self.frames.push(Frame {
-            received: received.map(flight),
-            told: told.cloned().collect(),
-            rows: self.rows(),
-            flying: flying.iter().map(flight).collect(),
-        });
-        self.shown.clone_from(&self.told);
-    }
-
     fn report_write(&mut self, id: NodeId, verb: &str, parts: &[String]) {
         if !parts.is_empty() && !self.is_quiet && !self.is_passing {
             self.tell(id, &format!(" {verb} {}", parts.join("; ")));
@@ -281,8 +276,7 @@ impl<P: Play> Stage<P> {
             let message = P::message(self, &letter.message);
             let fate = if is_lost { " (lost)" } else { "" };
             self.tell(letter.from, &format!(" -> {to}{header}: {message}{fate}"));
-            self.shown
-                .extend(self.told.last().filter(|_| !is_lost).cloned());
+            self.film.shown.extend(self.told.last().cloned());
         }
     }
 }
