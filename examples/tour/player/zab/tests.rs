@@ -1,10 +1,12 @@
 //! The schedules notice planted bugs, and the runner notices errors in these words.
 
+use std::collections::BTreeSet;
+
 use synod_testkit::transcript::{Mode, Teeth, play, tell};
 use synod_zab::planted::Bug;
 
-use crate::ALGORITHMS;
 use crate::tests::assert_notices;
+use crate::{ALGORITHMS, read};
 
 /// Each classic bug, with the transcript about it.
 const CAUGHT: &[(Bug, &str)] = &[
@@ -31,6 +33,23 @@ fn each_bug_has_a_story_that_notices_it() {
     for bug in Bug::ALL {
         assert!(CAUGHT.iter().any(|(told, _)| *told == bug), "{bug:?}");
     }
+}
+
+/// The schedule `phases` announces the paper's names, and its exceptions.
+#[test]
+fn the_phases_have_the_messages_of_the_paper() {
+    let text = read("zab/phases");
+    let lines = play(ALGORITHMS, &text);
+    let frames = lines.iter().flat_map(|it| &it.frames);
+    let messages = frames.flat_map(|it| &it.sent);
+    let kinds = BTreeSet::from_iter(messages.filter_map(|(.., text)| text.split(' ').next()));
+
+    let paper =
+        "CEPOCH NEWEPOCH ACK-E NEWLEADER ACK-LD COMMIT-LD PROPOSE ACK COMMIT".to_lowercase();
+    assert_eq!(
+        kinds,
+        BTreeSet::from_iter(paper.split(' ').chain(["vote", "diff"]))
+    );
 }
 
 #[test]
@@ -82,8 +101,8 @@ fn links_keep_order_and_lose_nothing() {
         tell("story.txt", &play(ALGORITHMS, &story), Mode::Rewrite)
     };
     assert!(with("deliver B -> A").is_ok());
-    assert!(with("deliver B -> A propose\ndeliver B -> A ping").is_ok());
-    let late = with("deliver B -> A ping").unwrap_err();
+    assert!(with("deliver B -> A propose\ndeliver B -> A commit").is_ok());
+    let late = with("deliver B -> A commit").unwrap_err();
     assert!(late.contains("a link keeps order"), "{late}");
     for command in ["drop B -> A", "repeat B -> A"] {
         let lost = with(command).unwrap_err();

@@ -7,7 +7,7 @@ use synod_zab::{Content, ForwardOutcome, Message, PeerState, ZabEvent, Zxid};
 
 use super::stored::State;
 
-/// Describes a message. The first word is its kind.
+/// Describes a message. The first word is its kind, which is the paper's name if it has one.
 pub(super) fn message(names: &Names, message: &Message) -> String {
     match &message.body {
         body if body.to_introduction().is_some() => "introduction".into(),
@@ -26,26 +26,26 @@ pub(super) fn message(names: &Names, message: &Message) -> String {
             }
         }
         Content::RequestVote { round } => format!("ask in round {round}"),
-        Content::Join { accepted, .. } => format!("join having accepted epoch {}", accepted.0),
-        Content::NewEpoch { epoch, .. } => format!("new-epoch {}", epoch.0),
+        Content::Join { accepted, .. } => format!("cepoch {}", accepted.0),
+        Content::NewEpoch { epoch, .. } => format!("newepoch {}", epoch.0),
         Content::AckEpoch(told) => {
             let last = zxid(told.last);
             let current = match told.current {
                 Some(epoch) => format!("has the history of epoch {}", epoch.0),
                 None => "which it had accepted before, has a log".into(),
             };
-            format!("ack-epoch {}, {current} up to {last}", told.epoch.0)
+            format!("ack-e {}, {current} up to {last}", told.epoch.0)
         }
-        Content::Diff { to, .. } => format!("diff behind {}", zxid(*to)),
+        Content::Diff { to, .. } => format!("diff after {}", zxid(*to)),
         Content::Snapshot(piece) => format!("snapshot through {}", piece.meta.index().0),
         Content::SnapshotReceived { offset, .. } => format!("got {offset} bytes of the snapshot"),
-        Content::NewLeader { base, .. } => format!("new-leader behind {}", base.0),
-        Content::AckLeader { .. } => "ack-leader".into(),
-        Content::UpToDate { .. } => "up-to-date".into(),
+        Content::NewLeader { base, .. } => format!("newleader after {}", base.0),
+        Content::AckLeader { .. } => "ack-ld".into(),
+        Content::UpToDate { .. } => "commit-ld".into(),
         Content::Propose(proposal) if proposal.entries.is_empty() => {
             format!(
-                "ping of round {}, commit {}",
-                proposal.round.0, proposal.commit.0
+                "commit through {}, round {}",
+                proposal.commit.0, proposal.round.0
             )
         }
         Content::Propose(proposal) => {
