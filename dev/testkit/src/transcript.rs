@@ -18,7 +18,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 pub use frames::{Flight, Frame};
 pub use leaders::Leaders;
-pub use names::{Names, number, or_nothing};
+pub use names::{Names, no_claim, number, or_nothing};
 pub use scene::{Algorithms, Open, Row, Scene, bug_named};
 pub use stage::{Done, Play, Stage};
 pub use teeth::Teeth;

@@ -65,27 +65,38 @@ impl Play for Locks {
 
     fn command(stage: &mut Stage<Self>, words: &[&str]) -> Result<bool, String> {
         match *words {
-            ["lock", "by", name @ ("A" | "B")] => {
+            ["lock", "by", name] => {
                 let command = Command::Acquire(CLAIM, LockRequest::new("file", ms(10_000), name));
                 let call = |host: &mut Host, now| host.client.call(now, command);
-                let reply = stage.cluster.input(stage.running(name)?, call);
+                let reply = stage.cluster.input(client(stage, name)?, call);
                 reply.map_err(|_| format!("{name} can lock once after each start"))?;
             }
             ["write", value, "by", name] => {
-                let id = stage.running(name)?;
-                let token = stage.cluster.machine(id).token.ok_or("it has no token")?;
+                let id = client(stage, name)?;
+                let token = stage.cluster.machine(id).token;
+                let token = token.ok_or_else(|| format!("{name} has no token"))?;
                 let write = (id, FILE, Wire::Write(value.into(), token));
                 stage.cluster.input(id, |host, now| host.call(now, write));
             }
-            ["pause", name @ ("A" | "B")] => stage.cluster.hung.push(stage.running(name)?),
+            ["pause", name] => {
+                let id = client(stage, name)?;
+                if stage.cluster.hung.contains(&id) {
+                    return Err(format!("{name} is paused already"));
+                }
+                stage.cluster.hung.push(id);
+            }
             ["resume", name] => {
-                let id = stage.running(name)?;
+                let id = client(stage, name)?;
+                if !stage.cluster.hung.contains(&id) {
+                    return Err(format!("{name} is not paused"));
+                }
                 stage.cluster.hung.retain(|hung| *hung != id);
                 stage.cluster.pump(id);
             }
             ["jump", name, millis, "ms"] => {
                 let server = stage.play.servers.get_mut(&stage.running(name)?);
-                server.ok_or("only a server's clock jumps")?.ahead += ms(number(millis)?);
+                let server = server.ok_or_else(|| format!("{name} is not a server"))?;
+                server.ahead += ms(number(millis)?);
             }
             _ => return Ok(false),
         }
@@ -148,4 +159,13 @@ impl Play for Locks {
         };
         row(state, Vec::from_iter(token.map(|it| format!("token {it}"))))
     }
+}
+
+/// Returns the id of a client that has not crashed.
+fn client(stage: &Stage<Locks>, name: &str) -> Result<NodeId, String> {
+    let id = stage.running(name)?;
+    if id >= FILE {
+        return Err(format!("{name} is not a client: those are A and B"));
+    }
+    Ok(id)
 }

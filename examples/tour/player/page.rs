@@ -1,5 +1,8 @@
 //! A played schedule as a trace, for the viewer of the simulator.
 
+mod sentence;
+#[cfg(test)]
+mod tests;
 #[cfg(test)]
 mod truth;
 
@@ -26,6 +29,8 @@ pub(crate) fn trace(title: &str, lines: &[Line<'_>]) -> Trace {
 #[derive(Default)]
 struct Page {
     trace: Trace,
+    /// The word after `start`.
+    algorithm: String,
     /// The nodes in the order of their first appearance. A ring reorders its rows.
     nodes: Names,
     shown: Shown,
@@ -46,21 +51,23 @@ impl Page {
     fn add(&mut self, line: &Line<'_>) {
         let words = line.words();
         let words = words.strip_prefix(&["quietly"]).unwrap_or(&words);
-        let is_remark = matches!(words, ["expect" | "remember" | "show" | "picture", ..]);
-        // A comment above a remark is about this moment, so it needs a step.
-        let follows_comment = self
-            .trace
-            .steps
-            .back()
-            .is_some_and(|it| it.what == What::Chapter);
-        if !is_remark || follows_comment {
+        if let ["start", algorithm, ..] = words {
+            self.algorithm = (*algorithm).into();
+        }
+
+        // A comment above a remark is about this moment, so it needs a step. A claim that fails is
+        // shown with the step that it is about, and any other failure in a step of its own.
+        let last = self.trace.steps.back();
+        let is_step = match words {
+            _ if last.is_some_and(|it| it.what == What::Chapter) => true,
+            ["expect", ..] => false,
+            ["remember" | "show" | "picture", ..] => line.failure.is_some(),
+            _ => true,
+        };
+        if is_step {
             for (number, frame) in line.frames.iter().enumerate() {
-                if let Some((from, to, text)) = &frame.delivery {
-                    let [from, to] = [from, to].map(|node| &frame.rows[*node].name);
-                    let caption = format!("{to} receives from {from}: {text}.");
-                    self.trace.push(Who::World, What::Caption, caption);
-                } else if number == 0 || words[0] == "pass" {
-                    self.trace.push(Who::World, What::Caption, sentence(words));
+                if let Some(headline) = self.headline(line, words, number) {
+                    self.trace.push(Who::World, What::Caption, headline);
                 }
                 if let (["back", "to", name], None) = (words, &line.failure) {
                     self.rewind(name);
@@ -68,6 +75,7 @@ impl Page {
                 self.show(frame);
             }
         }
+
         if let Some(why) = &line.failure {
             let text = format!("Line {}, \"{}\": {why}", line.number, line.text);
             self.trace.push(Who::World, What::Broken, text);
@@ -75,6 +83,27 @@ impl Page {
             let moment = (self.next_number(), self.shown.clone());
             self.remembered.insert((*name).into(), moment);
         }
+    }
+
+    /// Describes a frame of a line, unless the frame only completes the previous one.
+    fn headline(&self, line: &Line<'_>, words: &[&str], number: usize) -> Option<String> {
+        let frame = &line.frames[number];
+        let nodes = Vec::from_iter(frame.rows.iter().map(|row| row.name.as_str()));
+        if let Some((from, to, text)) = &frame.delivery {
+            return Some(format!(
+                "{} receives from {}: {text}.",
+                nodes[*to], nodes[*from]
+            ));
+        }
+        // Time passes only after the messages in flight have arrived.
+        if number > 0 && words[0] != "pass" {
+            return None;
+        }
+        // The sentence of the command would state what has not happened.
+        if line.failure.is_some() && number + 1 == line.frames.len() {
+            return Some(format!("The line \"{}\" fails.", line.words().join(" ")));
+        }
+        Some(sentence::of(&self.algorithm, words, &nodes).unwrap_or_else(|| words.join(" ") + "."))
     }
 
     fn rewind(&mut self, name: &str) {
@@ -222,20 +251,4 @@ fn times(text: &str, count: usize) -> String {
         1 => text.into(),
         _ => format!("{text} ({count} times)"),
     }
-}
-
-/// Describes a command. One that the table lacks is its own sentence.
-fn sentence(words: &[&str]) -> String {
-    let found = include_str!("sentences.txt").lines().find_map(|row| {
-        let (pattern, text) = row.split_once(" => ")?;
-        let mut rest = words.iter().copied();
-        let mut parts = pattern.split(' ');
-        let text = parts.try_fold(text.to_owned(), |text, part| match part {
-            "$*" => Some(text.replace(part, &Vec::from_iter(&mut rest).join(" "))),
-            "$1" | "$2" | "$3" => Some(text.replace(part, rest.next()?)),
-            _ => (rest.next()? == part).then_some(text),
-        });
-        text.filter(|_| rest.next().is_none())
-    });
-    found.unwrap_or_else(|| words.join(" ") + ".")
 }

@@ -18,7 +18,7 @@ use synod_core::{NodeId, Rejected, Role, Status};
 use synod_raft::planted::Bug;
 use synod_raft::{ConfigBuilder, Content, Event, Message, Term};
 use synod_testkit::cluster::Logs;
-use synod_testkit::transcript::{self, Done, Leaders, Names, Play, Row, or_nothing};
+use synod_testkit::transcript::{self, Done, Leaders, Names, Play, Row, no_claim, or_nothing};
 
 use self::cluster::{Cluster, RaftLog};
 use self::words::Vote;
@@ -104,7 +104,7 @@ impl Play for RaftPlay {
             "learners" => stage.names.list(&status.learners),
             "snapshot" => status.snapshot.0.to_string(),
             "term" => status.term.to_string(),
-            other => return Err(format!("{other} cannot be expected")),
+            other => return Err(no_claim(other)),
         })
     }
 

@@ -20,16 +20,20 @@ impl Scene for Circle {
     fn act(&mut self, line: &str) -> Result<Vec<String>, String> {
         let members = self.rows.iter().take_while(|row| row.state != "gone");
         let mut names = Vec::from_iter(members.map(|row| row.name.as_str()));
-        let find = |name| (names.iter().position(|it| it == name)).ok_or("there is no such node");
+        let find = |name| {
+            let index = names.iter().position(|it| it == name);
+            index.ok_or_else(|| format!("{name} is not a node of the ring"))
+        };
         match &Vec::from_iter(line.split_whitespace())[..] {
             ["add", new @ ..] => names.extend(new),
             ["remove", name] if names == [*name] => return Err("the last node must stay".into()),
             ["remove", name] => _ = names.remove(find(name)?),
             ["put", keys @ ..] => self.keys.extend(keys.iter().map(ToString::to_string)),
-            ["expect", name, claim @ ..] => match self.rows[find(name)?].found(claim)? {
-                found if found == claim[1..].join(" ") => {}
-                found => return Err(format!("{name} {} {found}", claim[0])),
-            },
+            ["expect", claim @ ..] => {
+                let all = Vec::from_iter(self.rows.iter().map(|row| row.name.as_str()));
+                let found = |id: NodeId, claim: &[&str]| self.rows[id.0 as usize - 1].found(claim);
+                Names::of_nodes(&all)?.expect(claim, found)?;
+            }
             _ => return Err("a ring knows `add`, `remove`, `put` and `expect`".into()),
         }
         Names::of_nodes(&names)?;

@@ -45,7 +45,7 @@ fn an_edited_schedule_shows_each_failure_at_its_step() {
     let expected = [
         "B crashes, and keeps only what is on its disk.",
         "Line 6, \"expect A term 7\": A: expected term 7, found 0",
-        "Z starts.",
+        "The line \"boot Z\" fails.",
         "Line 7, \"boot Z\": Z is not a node",
     ];
     let found = Vec::from_iter(steps.iter().map(|it| &it.text));
@@ -61,6 +61,37 @@ fn an_edited_schedule_shows_each_failure_at_its_step() {
     ] {
         let why = tell("", &play(ALGORITHMS, text), Mode::Check).unwrap_err();
         assert!(why.contains(cause), "{why}");
+    }
+}
+
+/// The changes that schedules and pages suggest to their readers.
+#[test]
+fn each_suggested_change_has_the_promised_outcome() {
+    let failures = |text: String| {
+        let lines = play(ALGORITHMS, &text);
+        Vec::from_iter(lines.into_iter().filter_map(|it| it.failure))
+    };
+    assert_eq!(
+        failures(read("nwr/stale_read").replace("W 2 R 1", "W 2 R 2")),
+        ["C: expected is answering old, found answering new"]
+    );
+    assert_eq!(
+        failures(read("lock/redlock_clock_jump").replace(" unfenced", " fenced")),
+        ["file: expected holds old, found new"]
+    );
+    let guessing = failures(format!(
+        "plant DecidesAloneAfterYes\n{}",
+        read("commit/two_phase_blocks")
+    ));
+    assert!(
+        guessing[0].contains("expected is in doubt, found"),
+        "{guessing:?}"
+    );
+    for text in [
+        read("raft/figure_8_without_the_rule").replace("\nplant", "\n#"),
+        read("raft/figure_8") + "crash S2\nelect S3 with S4 S5",
+    ] {
+        assert_eq!(failures(text), [""; 0]);
     }
 }
 

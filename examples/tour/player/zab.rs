@@ -18,7 +18,9 @@ use synod_core::machine::Ticket;
 use synod_core::replicated_log::{LogCommand, LogEvent, LogRecord, Stamp};
 use synod_core::{Change, Machine, NodeId, ReadLevel, Role};
 use synod_testkit::cluster::Logs;
-use synod_testkit::transcript::{self, Done, Leaders, Names, Play, Row, number, or_nothing};
+use synod_testkit::transcript::{
+    self, Done, Leaders, Names, Play, Row, no_claim, number, or_nothing,
+};
 use synod_zab::planted::Bug;
 use synod_zab::{ConfigBuilder, Content, Event, Message};
 
@@ -147,7 +149,7 @@ impl Play for ZabPlay {
                 (Role::Stopped, None) => "stopped".into(),
                 (_, None) => "without a leader".into(),
             },
-            other => return Err(format!("{other} cannot be expected")),
+            other => return Err(no_claim(other)),
         })
     }
 

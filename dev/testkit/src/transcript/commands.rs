@@ -75,7 +75,9 @@ impl<P: Play> Stage<P> {
 
     fn command(&mut self, words: &[&str]) -> Done {
         match words {
-            ["expect", claim @ ..] => self.expect(claim)?,
+            ["expect", claim @ ..] => self
+                .names
+                .expect(claim, |id, claim| P::found(self, id, claim))?,
             ["remember", name] => {
                 let copy = self.clone();
                 self.remembered.insert((*name).into(), copy);
@@ -88,15 +90,17 @@ impl<P: Play> Stage<P> {
             }
 
             ["crash", name, "keeping", kept] => self.tear(name, number(kept)? as usize)?,
-            ["crash", names @ ..] if !names.is_empty() => {
+            ["crash", names @ ..] => {
+                self.names.nodes(names)?;
                 names.iter().try_for_each(|name| self.crash(name, 0))?;
             }
-            ["restart" | "boot", names @ ..] if !names.is_empty() => {
+            ["restart" | "boot", names @ ..] => {
+                self.names.nodes(names)?;
                 names.iter().try_for_each(|name| self.restart(name))?;
             }
 
-            ["stall", name] => self.cluster.stuck.push(self.running(name)?),
-            ["free", name] => self.cluster.free(self.running(name)?),
+            ["stall", name] => self.stall(name)?,
+            ["free", name] => self.free(name)?,
             ["sync", name] => {
                 if !self.cluster.sync(self.running(name)?) {
                     return Err(format!("{name} writes nothing"));
@@ -137,7 +141,7 @@ impl<P: Play> Stage<P> {
                 self.delayed.extend(letters);
             }
             ["late", from, "->", to] => {
-                let way = (self.names.node(from)?, self.names.node(to)?);
+                let way = self.way(from, to)?;
                 let letters = self.delayed.extract_if(.., |it| (it.from, it.to) == way);
                 let letters = at_least_one(letters.collect())?;
                 self.deliver(letters)?;
@@ -150,17 +154,21 @@ impl<P: Play> Stage<P> {
             }
 
             ["cut", from, "->", to] => {
-                let way = (self.names.node(from)?, self.names.node(to)?);
+                let way = self.way(from, to)?;
                 self.cluster.cut.push(way);
             }
             ["cut", one, other] => {
-                let (one, other) = (self.names.node(one)?, self.names.node(other)?);
+                let (one, other) = self.way(one, other)?;
                 self.cluster.part(one, other);
             }
             ["isolate", names @ ..] => {
                 let group = self.names.nodes(names)?;
-                let others = self.cluster.ids().into_iter();
-                for other in others.filter(|id| !group.contains(id)) {
+                let mut others = self.cluster.ids();
+                others.retain(|id| !group.contains(id));
+                if others.is_empty() {
+                    return Err("there is no other node".into());
+                }
+                for other in others {
                     let ways = group.iter().flat_map(|id| [(*id, other), (other, *id)]);
                     self.lossy.extend(ways);
                 }
@@ -171,23 +179,21 @@ impl<P: Play> Stage<P> {
         Ok(())
     }
 
-    /// Checks a claim about one or more nodes.
-    fn expect(&self, words: &[&str]) -> Done {
-        let nodes = Vec::from_iter(words.iter().map_while(|word| self.names.node(word).ok()));
-        let claim = &words[nodes.len()..];
-        if nodes.is_empty() || claim.is_empty() {
-            return Err("a claim names nodes, and then their state".into());
+    fn stall(&mut self, name: &str) -> Done {
+        let id = self.running(name)?;
+        if self.cluster.stuck.contains(&id) {
+            return Err(format!("the disk of {name} is stalled already"));
         }
-        for id in nodes {
-            let found = P::found(self, id, claim)?;
-            if found != claim[1..].join(" ") {
-                let name = self.names.of(id);
-                return Err(format!(
-                    "{name}: expected {}, found {found}",
-                    claim.join(" ")
-                ));
-            }
+        self.cluster.stuck.push(id);
+        Ok(())
+    }
+
+    fn free(&mut self, name: &str) -> Done {
+        let id = self.running(name)?;
+        if !self.cluster.stuck.contains(&id) {
+            return Err(format!("the disk of {name} is not stalled"));
         }
+        self.cluster.free(id);
         Ok(())
     }
 
@@ -264,6 +270,15 @@ impl<P: Play> Stage<P> {
         }
         self.cluster.network = rest;
         at_least_one(taken)
+    }
+
+    /// Returns the ends of a link.
+    fn way(&self, from: &str, to: &str) -> Result<(NodeId, NodeId), String> {
+        let way = (self.names.node(from)?, self.names.node(to)?);
+        if from == to {
+            return Err(format!("{from} has no link to itself"));
+        }
+        Ok(way)
     }
 
     fn node_or_any(&self, name: &str) -> Result<Option<NodeId>, String> {

@@ -2,6 +2,7 @@
 
 use synod_core::NodeId;
 
+use super::stage::Done;
 use crate::cluster::Id;
 
 /// Names in the order of their first use. The first one has the number 1.
@@ -49,6 +50,30 @@ impl Names {
         names.iter().map(|name| self.node(name)).collect()
     }
 
+    /// Checks a claim about one or more nodes. `found` returns the true end of the claim.
+    pub fn expect(
+        &self,
+        words: &[&str],
+        found: impl Fn(NodeId, &[&str]) -> Result<String, String>,
+    ) -> Done {
+        let nodes = Vec::from_iter(words.iter().map_while(|word| self.node(word).ok()));
+        let claim = &words[nodes.len()..];
+        if claim.is_empty() {
+            return Err("a claim names nodes, and then their state".into());
+        }
+        if nodes.is_empty() {
+            return Err(format!("{} is not a node", claim[0]));
+        }
+        for id in nodes {
+            let found = found(id, claim)?;
+            if found != claim[1..].join(" ") {
+                let (name, claim) = (self.of(id), claim.join(" "));
+                return Err(format!("{name}: expected {claim}, found {found}"));
+            }
+        }
+        Ok(())
+    }
+
     /// Returns the name of a node, or of a number.
     pub fn of(&self, id: impl Id) -> &str {
         &self.0[usize::try_from(id.node().0).unwrap() - 1]
@@ -61,6 +86,11 @@ impl Names {
         }
         Vec::from_iter(ids.iter().map(|id| self.of(*id))).join(" ")
     }
+}
+
+/// Describes an unknown word after the nodes of a claim.
+pub fn no_claim(word: &str) -> String {
+    format!("{word} is not a node, and does not begin a claim")
 }
 
 /// Parses a number.

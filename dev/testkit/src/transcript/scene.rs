@@ -7,6 +7,7 @@ use synod_core::replicated_log::{Entry, Stamp};
 use synod_sim::trace::What;
 
 use super::frames::Frame;
+use super::names::{no_claim, or_nothing};
 use super::witness::Testimony;
 use crate::cluster::{Log, Logs, Node};
 
@@ -72,8 +73,8 @@ impl Row {
     pub fn found(&self, claim: &[&str]) -> Result<String, String> {
         match claim {
             ["is", ..] => Ok(self.state.clone()),
-            ["holds", ..] => Ok(super::names::or_nothing(self.cells.clone())),
-            _ => Err("a claim begins with `is` or `holds`".into()),
+            ["holds", ..] => Ok(or_nothing(self.cells.clone())),
+            _ => Err(no_claim(claim[0]) + ": those are `is` and `holds`"),
         }
     }
 

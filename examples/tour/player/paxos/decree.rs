@@ -13,7 +13,7 @@ use synod_paxos::single::{
     Body, ConfigBuilder, Decree, Event, Learning, Message, Record, Recovery, Value, ValueId, Vote,
 };
 use synod_testkit::cluster::{Polling, text};
-use synod_testkit::transcript::{self, Done, Names, Play, Row, or_nothing};
+use synod_testkit::transcript::{self, Done, Names, Play, Row, no_claim, or_nothing};
 
 use self::cluster::{Actions, Cluster, Decrees};
 use super::votes;
@@ -65,6 +65,11 @@ impl Play for DecreePlay {
         let distinguished = coordinator
             .or_else(|| roles.get("distinguished"))
             .map(|ids| ids[0]);
+        if let Some(id) = distinguished
+            && !proposers.contains(&id)
+        {
+            return Err(format!("{} is not a proposer", names.of(id)));
+        }
         let ids = Vec::from_iter(names.ids().iter().map(|id| id.0));
         let decrees = Decrees::of(&ids, |builder| {
             let builder = match coordinator {
@@ -95,11 +100,11 @@ impl Play for DecreePlay {
             ["propose", value, "at", node] => {
                 let value = Value::new(stage.play.values.add(value), 1, value.to_owned().into());
                 let reply = stage.cluster.propose(stage.running(node)?.0, value);
-                reply.map_err(|error| error.to_string())?;
+                reply.map_err(|error| format!("{node}: {error}"))?;
             }
             ["learn", node] => {
                 let reply = stage.cluster.input(stage.running(node)?, Decree::learn);
-                reply.map_err(|error| error.to_string())?;
+                reply.map_err(|error| format!("{node}: {error}"))?;
             }
             _ => return Ok(false),
         }
@@ -120,7 +125,7 @@ impl Play for DecreePlay {
                     None => phase.to_owned(),
                 }
             }
-            other => return Err(format!("{other} cannot be expected")),
+            other => return Err(no_claim(other)),
         })
     }
 

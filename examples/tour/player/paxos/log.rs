@@ -16,7 +16,7 @@ use synod_paxos::Ballot;
 use synod_paxos::log::planted::Bug;
 use synod_paxos::log::{ConfigBuilder, Content, Epoch, Event, Message, PaxosEvent};
 use synod_testkit::cluster::Logs;
-use synod_testkit::transcript::{self, Done, Names, Play, Row, number, or_nothing};
+use synod_testkit::transcript::{self, Done, Names, Play, Row, no_claim, number, or_nothing};
 
 use self::cluster::{Cluster, PaxosLog, b};
 use super::votes::{self, Votes};
@@ -86,7 +86,7 @@ impl Play for LogPlay {
                 (Role::Follower, Some(leader)) => format!("following {}", stage.names.of(leader)),
                 (other, _) => return Err(format!("it is {other:?}")),
             },
-            other => return Err(format!("{other:?} cannot be expected")),
+            _ => return Err(no_claim(claim[0])),
         })
     }
 
@@ -319,7 +319,7 @@ fn stand(stage: &mut Stage, id: NodeId) -> Done {
             return Ok(());
         }
     }
-    Err("it does not stand".into())
+    Err(format!("{} does not stand", stage.names.of(id)))
 }
 
 const fn nobody_leads(from: NodeId, storage: StorageId, round: Round) -> Message {

@@ -15,7 +15,7 @@ use synod_paxos::register::{
     Record, Refusal, State, Versioned, Vote,
 };
 use synod_testkit::cluster::Polling;
-use synod_testkit::transcript::{self, Done, Names, Play, Row, or_nothing};
+use synod_testkit::transcript::{self, Done, Names, Play, Row, no_claim, or_nothing};
 
 use self::hand::{Hand, Registers};
 use super::votes::{self, Votes};
@@ -85,7 +85,7 @@ impl Play for RegisterPlay {
                 votes::ballot(&stage.names, promised)
             }
             "told" => stage.play.told.get(&id).map_or("nobody", |it| it).into(),
-            other => return Err(format!("{other} cannot be expected")),
+            other => return Err(no_claim(other)),
         })
     }
 

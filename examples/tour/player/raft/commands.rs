@@ -24,13 +24,19 @@ pub(super) fn execute(stage: &mut Stage, words: &[&str]) -> Result<bool, String>
         ["show", ref names @ ..] => show(stage, &stage.names.nodes(names)?),
 
         ["log", name, ref cells @ ..] => give_log(stage, name, cells)?,
-        ["join", name] if stage.names.node(name).is_err() => {
+        ["join", name] => {
+            if stage.names.node(name).is_ok() {
+                return Err(format!("{name} is a node already"));
+            }
             stage.cluster.start(stage.names.add(name), MemoryLog::new());
             RaftPlay::meet(stage)?;
         }
         ["snapshot", name, "through", index] => {
             let index = LogIndex(number(index)?);
             let node = stage.cluster.node_mut(stage.running(name)?);
+            if index > node.status().committed {
+                return Err(format!("{name} has not committed entry {}", index.0));
+            }
             node.snapshot(index, node.state_through(index).as_bytes());
             let id = node.id;
             // Like every input, the snapshot is followed by the outputs of the node.
@@ -39,8 +45,12 @@ pub(super) fn execute(stage: &mut Stage, words: &[&str]) -> Result<bool, String>
 
         ["timeout", name] => time_out(stage, name)?,
         ["elect", name, "with", ref voters @ ..] => elect(stage, name, voters)?,
-        ["heartbeat", name] if leads(stage, stage.running(name)?) => {
-            stage.tick(stage.running(name)?, stage.cluster.now + ms(50))?;
+        ["heartbeat", name] => {
+            let id = stage.running(name)?;
+            if !leads(stage, id) {
+                return Err(format!("{name} does not lead"));
+            }
+            stage.tick(id, stage.cluster.now + ms(50))?;
         }
 
         ["propose", command, "at", name] => {
@@ -102,7 +112,8 @@ pub(super) fn execute(stage: &mut Stage, words: &[&str]) -> Result<bool, String>
         }
         ["answer", "for", name] => {
             let held = stage.play.holding.remove(&stage.running(name)?);
-            for (request, fate) in held.unwrap_or_default() {
+            let held = held.ok_or_else(|| format!("{name} holds no answers back"))?;
+            for (request, fate) in held {
                 answer(stage, &request, fate)?;
             }
         }
@@ -175,6 +186,9 @@ fn give_log(stage: &mut Stage, name: &str, words: &[&str]) -> Done {
 /// Advances a node's time until it starts an election.
 fn time_out(stage: &mut Stage, name: &str) -> Done {
     let id = stage.running(name)?;
+    if !stage.cluster.node(id).status().voters.contains(&id) {
+        return Err(format!("{name} is not a voter"));
+    }
     let elections = |stage: &Stage| {
         let details = stage.cluster.node(id).details();
         details
