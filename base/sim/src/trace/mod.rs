@@ -126,6 +126,9 @@ pub enum What {
         /// The index up to which entries are on disk.
         durable: u64,
     },
+    /// The text has the positions of a node and then of its keys on a hash ring. Each is a line
+    /// with a number from 0 to 99, then a label. A node that has left the ring has no lines.
+    Points,
     /// The direction from a node to another begins or ceases to lose all messages.
     Wire {
         /// The index of the receiver.
@@ -165,6 +168,7 @@ impl What {
             Self::Caption => "caption",
             Self::Facts => "facts",
             Self::Log { .. } => "log",
+            Self::Points => "points",
             Self::Wire { .. } => "wire",
             Self::Rewind { .. } => "rewind",
         }
@@ -174,7 +178,12 @@ impl What {
     const fn is_for_pages(self) -> bool {
         matches!(
             self,
-            Self::Name | Self::Facts | Self::Log { .. } | Self::Wire { .. } | Self::Rewind { .. }
+            Self::Name
+                | Self::Facts
+                | Self::Log { .. }
+                | Self::Points
+                | Self::Wire { .. }
+                | Self::Rewind { .. }
         )
     }
 }

@@ -10,11 +10,15 @@
  * @typedef {Common & { kind: "wire", to: number, isBroken: boolean }} Wire
  * @typedef {Common & { kind: "rewind", to: number }} Rewind
  * @typedef {"start" | "crash" | "pause" | "resume" | "disk" | "apply" | "link" | "detail" | "client" | "fault"} Action
- * @typedef {Common & { kind: Action | "broken" | "name" | "chapter" | "caption" | "facts" }} Note
+ * @typedef {Common & { kind: Action | "broken" | "name" | "chapter" | "caption" | "facts" | "points" }} Note
  * @typedef {Message | State | Log | Wire | Rewind | Note} Step
  */
 /** @typedef {{ head: Step, start: number, end: number, chapter: string[], isMark: boolean }} Frame */
-/** @typedef {{ life: string, state?: State, log?: Log, facts?: string, latest?: Step }} NodeView */
+/** @typedef {{ at: number, label: string }} Point A position on a hash ring, from 0 to 99. */
+/**
+ * @typedef {{ life: string, isNamed?: boolean, latest?: Step }} Presence
+ * @typedef {Presence & { state?: State, log?: Log, facts?: string, points?: Point[] }} NodeView
+ */
 /** @typedef {(from: number, to: number) => boolean} IsBroken */
 
 /** The most items of a list, and the most characters of a text, that the document gets. */
@@ -28,8 +32,10 @@ const MOST_ENTRIES = 12;
 const MOST_PADDING = 6;
 /** The colours of terms. Red is kept for failures. */
 const HUES = [185, 220, 35, 280, 150, 320];
+/** The radius of a hash ring. */
+const RADIUS = 110;
 /** The kinds of steps that describe, and in which nothing happens. */
-const DESCRIPTIONS = new Set(["name", "chapter", "state", "log", "facts", "wire", "rewind"]);
+const DESCRIPTIONS = new Set(["name", "chapter", "state", "log", "facts", "points", "wire", "rewind"]);
 const FAULTS = new Set(["crash", "pause", "fault", "broken"]);
 
 const $ = (/** @type {string} */ id) => /** @type {HTMLElement} */ (document.getElementById(id));
@@ -113,6 +119,8 @@ function replay(/** @type {number} */ end) {
     else if (step.kind === "state") view.state = step;
     else if (step.kind === "log") view.log = step;
     else if (step.kind === "facts") view.facts = step.text;
+    else if (step.kind === "name") view.isNamed = true;
+    else if (step.kind === "points") view.points = lines(step.text).map(toPoint);
     else if (step.kind === "wire") wires.set(`${step.who} ${step.to}`, step.isBroken);
     else if (step.kind === "crash") view.life = "down";
     else if (step.kind === "pause") view.life = "paused";
@@ -122,6 +130,17 @@ function replay(/** @type {number} */ end) {
   /** @type {IsBroken} */
   const isBroken = (from, to) => wires.get(`${from} ${to}`) ?? false;
   return { views, world, flights: [...flights.values()], isBroken };
+}
+
+function toPoint(/** @type {string} */ line) {
+  return { at: Number.parseInt(line, 10), label: line.slice(line.indexOf(" ") + 1) };
+}
+
+/** Returns the nodes that exist, in the order of a hash ring if there is one. A story names a node when it joins. */
+function members(/** @type {NodeView[]} */ views) {
+  const exists = (/** @type {number} */ node) => views[node].isNamed || !names.has(node) || !kinds.has("caption");
+  const position = (/** @type {number} */ node) => views[node].points?.[0]?.at ?? 100;
+  return [...views.keys()].filter(exists).sort((one, other) => position(one) - position(other));
 }
 
 // Words.
@@ -238,7 +257,8 @@ function drawNodes(/** @type {NodeView[]} */ views, /** @type {NodeView[]} */ be
 
   const digest = (/** @type {NodeView} */ { life, state, log, facts }) =>
     JSON.stringify([life, state?.text, state?.committed, log?.text, log?.first, log?.durable, facts]);
-  return views.map((view, node) => {
+  return members(views).map((node) => {
+    const view = views[node];
     const [look, sign] = appearance(view);
     const standing = view.life === "down" ? "down" : [view.life, view.state?.text].filter(Boolean).join(", ");
     const label = html("div", "", html("b", "", nameOf(node), sign), html("div", "standing", standing));
@@ -300,7 +320,7 @@ function drawLink(/** @type {number[]} */ ends, /** @type {IsBroken} */ isBroken
 
 /** @type {(views: NodeView[], messages: Message[], isBroken: IsBroken) => Element[]} */
 const drawRing = (views, messages, isBroken) => {
-  const shown = [...views.keys()];
+  const shown = members(views);
   const links = pairs(shown).flatMap((ends) => drawLink(ends, isBroken));
   const distinct = new Map(messages.map((it) => [`${it.kind} ${it.who} ${it.peer}`, it]));
   const arrows = [...distinct.values()].filter((it) => it.who !== it.peer).map(drawArrow);
@@ -316,6 +336,43 @@ const drawRing = (views, messages, isBroken) => {
   });
   return [...links, ...arrows, ...badges];
 };
+
+/** Returns the coordinates of a position on the hash ring. 0 is at the top. */
+function polar(/** @type {number} */ at, /** @type {number} */ radius) {
+  return { x: radius * Math.sin((at * Math.PI) / 50), y: -radius * Math.cos((at * Math.PI) / 50) };
+}
+
+/** Draws each node of a hash ring with the arc that it owns. Nodes are named inside, and keys outside. */
+function drawCircle(/** @type {NodeView[]} */ views) {
+  const owners = members(views).flatMap((node) => {
+    const [own, ...keys] = views[node].points ?? [];
+    return own ? { node, own, keys } : [];
+  });
+  const label = (/** @type {Point} */ { at, label }, /** @type {number} */ radius, /** @type {string} */ anchor) =>
+    svg("text", { ...polar(at, radius), "text-anchor": anchor }, printable(label));
+
+  const arcs = owners.map(({ node, own, keys }, index) => {
+    const start = index > 0 ? owners[index - 1].own.at : owners[owners.length - 1].own.at - 100;
+    // An arc of SVG cannot be a whole circle, so this one has two halves.
+    const [first, ...others] = [start, (start + own.at) / 2, own.at].map((at) => polar(at, RADIUS));
+    const path = others.map(({ x, y }) => `A${RADIUS} ${RADIUS} 0 0 1 ${x} ${y}`).join("");
+    const [inner, outer] = [-14, 7].map((offset) => polar(own.at, RADIUS + offset));
+    const dots = keys.slice(0, MOST_ITEMS).flatMap((key) => {
+      const { x, y } = polar(key.at, RADIUS);
+      return [svg("circle", { cx: x, cy: y, r: 4.5 }), label(key, RADIUS + 13, key.at < 50 ? "start" : "end")];
+    });
+    const arc = svg(
+      "g",
+      { class: "arc" },
+      svg("path", { d: `M${first.x} ${first.y}${path}M${inner.x} ${inner.y}L${outer.x} ${outer.y}` }),
+      svg("g", { class: "owner" }, label(own, RADIUS - 30, "middle")),
+      ...dots,
+    );
+    /** @type {SVGElement} */ (arc).style.setProperty("--hue", String(HUES[node % HUES.length]));
+    return arc;
+  });
+  return [label({ at: 0, label: "0" }, RADIUS + 30, "middle"), ...arcs];
+}
 
 /** Lists the frames around the current one. Other chapters are folded, unless the reader searches. */
 function showList() {
@@ -335,7 +392,7 @@ function showList() {
 
   const link = links.find((it) => it.ariaCurrent);
   if (link) $("steps").scrollTop = link.offsetTop - $("steps").clientHeight / 2;
-  if (hadFocus) link?.focus({ preventScroll: true });
+  if (hadFocus) link?.focus();
 }
 
 function show() {
@@ -354,6 +411,7 @@ function show() {
   const ended = events.filter((step) => "peer" in step).filter((step) => step.kind !== "send");
   const route = (/** @type {Message} */ it) => html("b", "", `${nameOf(it.who)} → ${nameOf(it.peer)} `);
   $("ring").replaceChildren(...drawRing(views, [...flights, ...ended], isBroken));
+  $("circle").replaceChildren(...drawCircle(views));
   $("cuts").textContent = printable(describeCuts(views, isBroken));
   $("flights").replaceChildren(...capped("li", flights, (it) => html("li", "", route(it), it.text)));
   const others = events.filter((step) => step !== broken);
@@ -422,10 +480,21 @@ function onKey(/** @type {KeyboardEvent} */ event) {
 
 function onFilter() {
   const wanted = filter.value.toLowerCase();
-  const mentions = (/** @type {Step} */ step) =>
-    !DESCRIPTIONS.has(step.kind) && sentence(step).toLowerCase().includes(wanted);
-  listed = frames.flatMap(({ start, end }, index) => (!wanted || steps.slice(start, end).some(mentions) ? index : []));
+  const mentions = (/** @type {Frame} */ { start, end, chapter, isMark }) => {
+    const events = steps.slice(start, end).filter((step) => !DESCRIPTIONS.has(step.kind));
+    return [...(isMark ? chapter : []), ...events.map(sentence)].some((text) => text.toLowerCase().includes(wanted));
+  };
+  listed = frames.flatMap((frame, index) => (!wanted || mentions(frame) ? index : []));
   go();
+}
+
+/** Follows a link to a step without an entry in the history, so that the browser's Back leaves the page. */
+function onClick(/** @type {MouseEvent} */ event) {
+  const link = /** @type {Element} */ (event.target).closest("a[href^='#']");
+  if (!link || event.altKey || event.ctrlKey || event.metaKey || event.shiftKey) return;
+
+  event.preventDefault();
+  go(Number(link.getAttribute("href")?.slice(1)) - 1);
 }
 
 // The parts that are the same in all frames.
@@ -436,9 +505,15 @@ $("origin").textContent = `· a run of the real code${dropped > 0 ? `, without i
 Object.assign($("cause"), { hidden: firstBroken < 0, href: `#${brokenFrame + 1}` });
 $("skip").title = kinds.has("chapter") ? "To the outcome of a chapter" : "To the next fault";
 $("cut-key").hidden = !kinds.has("wire");
+$("hash-ring").hidden = !kinds.has("points");
 $("stage").hidden = nodes.length === 0;
 $("legend").hidden = !steps.some((step) => step.kind === "log" && step.text);
 for (const id of ["network", "messages"]) $(id).hidden = !kinds.has("send") && !kinds.has("receive");
+
+// A link that gets the focus must not scroll under the player, whose height follows the headline.
+new ResizeObserver(() => {
+  document.documentElement.style.setProperty("--player", `${$("player").offsetHeight}px`);
+}).observe($("player"));
 
 slider.max = String(frames.length);
 const marks = stops.slice(1).map((index) => ((100 * index) / (frames.length - 1)).toFixed(1));
@@ -450,6 +525,7 @@ $("skip").addEventListener("click", () => go(neighbour(1, stops)));
 $("play").addEventListener("click", () => (playTimer ? go() : play()));
 slider.addEventListener("input", () => go(slider.valueAsNumber - 1));
 filter.addEventListener("input", onFilter);
+addEventListener("click", onClick);
 addEventListener("keydown", onKey);
 addEventListener("hashchange", followAddress);
 followAddress();
