@@ -24,6 +24,7 @@ from typing import Any
 
 import book_check
 import book_contents
+import book_viewer
 from book_links import (
     DOCS_RS,
     SCHEDULES,
@@ -58,7 +59,7 @@ def main() -> int:
             threading.Event().wait()
     if arguments.action == "check":
         with served(site) as address:
-            complaints = book_check.links(site) + book_check.in_browser(address)
+            complaints = book_check.links(site) + book_check.in_browser(address) + book_viewer.check(f"{address}tour/")
         print("\n".join(complaints) or "ok: the links, the search and the viewer")
         return 1 if complaints else 0
     return 0
@@ -155,7 +156,7 @@ def copy_rustdoc(book: Book, rustdoc: Path, site: Path) -> None:
 
 
 def copy_tour(tour: Path, site: Path) -> None:
-    """Copies the viewer. Each run gets links to the book, to the other runs and to its schedule."""
+    """Copies the viewer. Each run gets links to the book and to its schedule."""
     (site / "tour").mkdir()
     index = (tour / "index.html").read_text("utf-8")
     back = f'<p><a href="../{ALGORITHMS}">The manual</a></p>'
@@ -165,7 +166,7 @@ def copy_tour(tour: Path, site: Path) -> None:
         folder.mkdir(exist_ok=True)
         shutil.copy(schedule, folder)
         html = (tour / folder.name / f"{schedule.stem}.html").read_text("utf-8")
-        links = f'<a href="../../{ALGORITHMS}">The manual</a> · <a href="../index.html">All runs</a> · <a href="{schedule.name}">The text of this schedule</a>'
+        links = f'<a href="../../{ALGORITHMS}">The manual</a> · <a href="{schedule.name}">The text of this schedule</a>'
         (folder / f"{schedule.stem}.html").write_text(re.sub("<b>synod</b>", rf"\g<0> · {links}", html, count=1), "utf-8")
 
 

@@ -12,10 +12,12 @@ mod paxos;
 mod picture;
 mod raft;
 mod ring;
+mod site;
 #[cfg(test)]
 mod tests;
 mod zab;
 
+use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
@@ -45,15 +47,11 @@ With --into, writes the pages of all to that directory instead of target/tour.";
 fn main() {
     // The runner reports a broken invariant with the line of the schedule.
     std::panic::set_hook(Box::new(|_| {}));
-    let done = match &Vec::from_iter(std::env::args().skip(1))[..] {
-        [] => write_index(&pages()),
-        [flag, directory] if flag == "--into" => write_index(directory.as_ref()),
+    let done = match &Vec::from_iter(std::env::args_os().skip(1))[..] {
+        [] => list(&pages()),
+        [flag, directory] if flag == "--into" => list(directory.as_ref()),
         [flag] if flag == "--help" || flag == "-h" => return println!("{USAGE}"),
-        [name] if schedules().contains(name) => play(name, &path_of(name)),
-        [file] => {
-            let stem = Path::new(file).file_stem().unwrap_or_default();
-            play(&stem.to_string_lossy(), file.as_ref())
-        }
+        [argument] => play(argument),
         _ => Err(USAGE.into()),
     };
     if let Err(why) = done {
@@ -62,49 +60,35 @@ fn main() {
     }
 }
 
-/// Writes the page of a schedule, also if a line fails.
-fn play(name: &str, file: &Path) -> Done {
+fn list(directory: &Path) -> Done {
+    let index = site::write_all(directory)?;
+    println!("{}", schedules().join("\n"));
+    println!("\n{USAGE}\nOpen {}", site::address(&index));
+    Ok(())
+}
+
+/// Writes the page of a schedule or of another file, also if a line fails.
+fn play(argument: &OsStr) -> Done {
+    let name = schedules().into_iter().find(|name| argument == &**name);
+    let file = name.as_deref().map_or_else(|| argument.into(), path_of);
     let path = file.display().to_string();
-    let bytes = fs::read(file).map_err(|why| format!("cannot read {path}: {why}\n{USAGE}"))?;
-    let text = decode(&bytes).map_err(|why| format!("cannot read {path}: {why}"))?;
+    let text = load(&file).map_err(|why| format!("{why}\n{USAGE}"))?;
     let lines = transcript::play(ALGORITHMS, &text);
     if !lines.iter().any(transcript::Line::is_command) {
         return Err(format!("{path} has no command, such as `start raft A B C`"));
     }
 
-    let page = write(&pages(), name, &page::trace(name, &lines).html())?;
-    println!("Played {path}\nOpen {page}");
+    // Each page links to the index, which links to all others.
+    site::write_all(&pages())?;
+    let page = match name {
+        Some(name) => site::page_of(&pages(), &name),
+        None => site::write_own(&pages(), &file, &lines)?,
+    };
+    println!("Played {path}\nOpen {}", site::address(&page));
     let failures = lines.iter().filter_map(|line| line.surprise(&path));
     failures
         .reduce(|all, one| all + "\n" + &one)
         .map_or(Ok(()), Err)
-}
-
-fn write_index(directory: &Path) -> Done {
-    let mut list = String::new();
-    let mut group = String::new();
-    for name in schedules() {
-        if let Some((folder, _)) = name.split_once('/').filter(|it| it.0 != group) {
-            list += &format!("<h2>{folder}</h2>\n");
-            group = folder.into();
-        }
-        let text = read(&name);
-        let lines = transcript::play(ALGORITHMS, &text);
-        write(directory, &name, &page::trace(&name, &lines).html())?;
-        let about = escape(&page::paragraph(&lines));
-        list += &format!("<p><a href=\"{name}.html\">{name}</a><br>{about}</p>\n");
-        println!("{name}");
-    }
-    let index = format!(include_str!("index.html"), list = list);
-    println!("\n{USAGE}\nOpen {}", write(directory, "index", &index)?);
-    Ok(())
-}
-
-/// Writes a page, and returns its address.
-fn write(directory: &Path, name: &str, html: &str) -> Result<String, String> {
-    let path = directory.join(format!("{name}.html"));
-    save(&path, html).map_err(|why| format!("cannot write {}: {why}", path.display()))?;
-    Ok(format!("file://{}", path.display()))
 }
 
 fn save(path: &Path, text: &str) -> io::Result<()> {
@@ -126,8 +110,15 @@ fn schedules() -> Vec<String> {
     names
 }
 
+#[cfg(test)]
 fn read(name: &str) -> String {
-    decode(&fs::read(path_of(name)).unwrap()).unwrap()
+    load(&path_of(name)).unwrap()
+}
+
+fn load(file: &Path) -> Result<String, String> {
+    let bytes = fs::read(file).map_err(|why| why.to_string());
+    let text = bytes.and_then(|bytes| Ok(decode(&bytes)?));
+    text.map_err(|why| format!("cannot read {}: {why}", file.display()))
 }
 
 /// Reads UTF-8, or UTF-16 with a byte-order mark, and unifies the line ends.

@@ -138,6 +138,9 @@ impl Page {
             self.shown.down.push(node);
         }
 
+        if let Some(points) = &row.points {
+            trace.push(who, What::Points, points.join("\n"));
+        }
         let cells = row.cells.join("\n");
         if let Some((state, log)) = row.log {
             trace.push(who, state, &row.state);

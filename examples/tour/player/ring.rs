@@ -52,14 +52,23 @@ impl Scene for Circle {
         for (point, node) in ring.points() {
             let name = names[node as usize];
             let keys = (self.keys.iter()).filter(|key| ring.position(hash(key)) == node as usize);
-            let cells = Vec::from_iter(keys.map(|key| format!("{key}@{}", percent(hash(key).0))));
+            let keys = Vec::from_iter(keys.map(|key| (percent(hash(key).0), key)));
+            let cells = Vec::from_iter(keys.iter().map(|(at, key)| format!("{key}@{at}")));
             let had = |key| (self.rows.iter()).any(|it| it.name == name && it.cells.contains(key));
             let new = cells.iter().filter(|key| !had(*key));
             told.extend(new.map(|key| format!("{name} takes {key}")));
-            rows.push(Row::new(name, format!("at {}", percent(point)), cells, 0));
+            let mut points = vec![format!("{} {name}", percent(point))];
+            points.extend(keys.iter().map(|(at, key)| format!("{at} {key}")));
+            rows.push(Row {
+                points: Some(points),
+                ..Row::new(name, format!("at {}", percent(point)), cells, 0)
+            });
         }
         let gone = self.rows.iter().filter(|it| !names.contains(&&*it.name));
-        rows.extend(gone.map(|it| Row::new(&it.name, "gone", Vec::new(), 0)));
+        rows.extend(gone.map(|it| Row {
+            points: Some(Vec::new()),
+            ..Row::new(&it.name, "gone", Vec::new(), 0)
+        }));
         self.rows = rows;
         Ok(told)
     }

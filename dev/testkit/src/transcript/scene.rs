@@ -55,6 +55,8 @@ pub struct Row {
     pub is_down: bool,
     /// Its [`What::State`] and [`What::Log`], if the cells are a log.
     pub log: Option<(What, What)>,
+    /// The lines of its [`What::Points`], if the nodes form a hash ring.
+    pub points: Option<Vec<String>>,
 }
 
 impl Row {

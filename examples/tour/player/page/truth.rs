@@ -17,6 +17,9 @@ use crate::{ALGORITHMS, read, schedules};
 /// The appends of x are in flight when time begins to pass.
 const APPENDS: &str = "start raft A B C\nelect A with B\nsettle\npropose x at A\npass 1 ms\n";
 
+/// Falsifies a frame.
+type Bug = fn(&mut Frame);
+
 #[test]
 fn each_page_shows_what_its_run_did() {
     let failures = Vec::from_iter(schedules().into_iter().filter_map(|name| {
@@ -80,7 +83,7 @@ fn the_check_notices_each_kind_of_false_page() {
     let text = format!("{APPENDS}cut A B\npropose y at A\nsettle");
     assert_eq!(check(&play(ALGORITHMS, &text)), Ok(()));
 
-    let bugs: [(fn(&mut Frame), &str); 5] = [
+    let bugs: [(Bug, &str); 5] = [
         (|it| it.received.clear(), "shows the loss of"),
         (
             |it| it.received.push((0, 1, "hearsay".into())),
@@ -120,7 +123,7 @@ fn messages_in_flight_arrive_one_by_one_before_time_passes() {
         captions.array_windows().any(|it| *it == expected),
         "{captions:#?}"
     );
-    assert_eq!(captions.last(), Some(&"1 ms pass."));
+    assert_eq!(captions.last(), Some(&"1 ms passes."));
 }
 
 /// Compares the page of these lines with a second run of their commands.
