@@ -112,7 +112,7 @@ pub struct Cluster<P: Protocol> {
     pub history: Vec<(Instant, NodeId, Effect<P>)>,
 
     /// The links that are up, in both directions.
-    links: BTreeMap<(NodeId, NodeId), LinkId>,
+    pub(crate) links: BTreeMap<(NodeId, NodeId), LinkId>,
     last_link: LinkId,
     /// The number of starts of each node.
     starts: BTreeMap<NodeId, u64>,

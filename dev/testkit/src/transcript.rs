@@ -5,7 +5,6 @@
 #![allow(missing_debug_implementations, reason = "a cluster has closures")]
 
 mod commands;
-mod frames;
 mod leaders;
 mod names;
 mod scene;
@@ -16,13 +15,11 @@ mod witness;
 use std::fmt::Write as _;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-pub use frames::{Flight, Frame};
 pub use leaders::Leaders;
 pub use names::{Names, no_claim, number, or_nothing};
-pub use scene::{Algorithms, Open, Row, Scene, bug_named};
+pub use scene::{Algorithms, Flight, Frame, Open, Row, Scene, Testimony, bug_named};
 pub use stage::{Done, Play, Stage};
 pub use teeth::Teeth;
-pub use witness::Testimony;
 
 /// The prefix of a line with an output.
 const SAID: &str = "> ";

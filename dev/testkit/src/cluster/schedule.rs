@@ -45,13 +45,6 @@ impl<P: Protocol> Cluster<P> {
         }
     }
 
-    /// Returns whether a link is up, is not cut in this direction, and ends at a running node.
-    pub fn reaches(&self, from: NodeId, to: NodeId) -> bool {
-        !self.cut.contains(&(from, to))
-            && self.links.contains_key(&(from, to))
-            && self.nodes.get(&to).is_some_and(|node| node.up)
-    }
-
     /// Gives a node a message that no node has sent, whatever the faults. If no link is up, the
     /// message names one that never was.
     pub fn forge(&mut self, from: impl Id, to: impl Id, message: Message<P>) {

@@ -2,11 +2,10 @@
 
 use synod_core::NodeId;
 
-use super::frames::Frame;
 use super::names::number;
-use super::scene::{Row, Scene};
+use super::scene::{Frame, Row, Scene, Testimony};
 use super::stage::{Done, Letter, Play, Stage};
-use super::witness::Testimony;
+use super::witness;
 use crate::cluster::ms;
 
 impl<P: Play> Scene for Stage<P> {
@@ -45,7 +44,7 @@ impl<P: Play> Scene for Stage<P> {
     }
 
     fn testify(&mut self) -> Testimony {
-        self.testimony()
+        witness::testify(self)
     }
 }
 

@@ -2,7 +2,6 @@
 
 use synod_core::NodeId;
 
-use super::stage::Done;
 use crate::cluster::Id;
 
 /// Names in the order of their first use. The first one has the number 1.
@@ -55,7 +54,7 @@ impl Names {
         &self,
         words: &[&str],
         found: impl Fn(NodeId, &[&str]) -> Result<String, String>,
-    ) -> Done {
+    ) -> Result<(), String> {
         let nodes = Vec::from_iter(words.iter().map_while(|word| self.node(word).ok()));
         let claim = &words[nodes.len()..];
         if claim.is_empty() {

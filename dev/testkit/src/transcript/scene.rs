@@ -6,9 +6,7 @@ use synod_core::LogIndex;
 use synod_core::replicated_log::{Entry, Stamp};
 use synod_sim::trace::What;
 
-use super::frames::Frame;
 use super::names::{no_claim, or_nothing};
-use super::witness::Testimony;
 use crate::cluster::{Log, Logs, Node};
 
 /// The algorithms by their word after `start`.
@@ -38,6 +36,42 @@ pub trait Scene {
     fn testify(&mut self) -> Testimony {
         Testimony::default()
     }
+}
+
+/// A message: the rows of its sender and its receiver, and its text.
+pub type Flight = (usize, usize, String);
+
+/// A moment of a run. A message is lost if it was sent, was not received, and is not in flight.
+#[derive(Clone, Default)]
+pub struct Frame {
+    /// The message whose arrival is the subject of this frame. It is in `received`, too.
+    pub delivery: Option<Flight>,
+    /// The messages that nodes have sent since the previous frame.
+    pub sent: Vec<Flight>,
+    /// The messages that nodes have received since the previous frame.
+    pub received: Vec<Flight>,
+    /// The other outputs since the previous frame.
+    pub told: Vec<String>,
+    /// The nodes.
+    pub rows: Vec<Row>,
+    /// The messages in flight.
+    pub flying: Vec<Flight>,
+    /// The directions (from, to) in which a message that is sent now cannot arrive.
+    pub broken: Vec<(usize, usize)>,
+}
+
+/// The cluster's own record of a part of a run, without the messages that are never shown.
+#[derive(Default)]
+pub struct Testimony {
+    /// The messages that machines have put out.
+    pub sent: Vec<Flight>,
+    /// The messages that machines were given.
+    pub received: Vec<Flight>,
+    /// The messages that can still be delivered at the end.
+    pub flying: Vec<Flight>,
+    /// The directions (from, to) in which a probe does not arrive at the end. The probe is a copy
+    /// of an earlier message, so there is none before the first message of the run.
+    pub broken: Option<Vec<(usize, usize)>>,
 }
 
 /// The state of a node.

@@ -6,9 +6,8 @@ use std::fmt::Debug;
 use synod_core::machine::Envelope;
 use synod_core::{Instant, Machine, NodeId};
 
-use super::frames::Film;
 use super::names::Names;
-use super::scene::{Row, Scene, bug_named};
+use super::scene::{Flight, Frame, Row, Scene, bug_named};
 use crate::cluster::{Cluster, Effect, Event, Message, Polling, Protocol, Record};
 
 /// The result of a command. The error is a description without the position in the file.
@@ -122,6 +121,17 @@ pub struct Stage<P: Play> {
     pub(super) witnessed: Option<usize>,
 }
 
+/// The frames of the present command, and the material for the next one.
+#[derive(Clone, Default)]
+pub(super) struct Film {
+    pub(super) frames: Vec<Frame>,
+    /// The outputs of the present command that need no place in a later frame.
+    pub(super) shown: Vec<String>,
+    /// The number of the cluster's sent messages that earlier frames have.
+    sent: usize,
+    received: Vec<Flight>,
+}
+
 impl<P: Play> Stage<P> {
     /// Creates a stage for [`Play::prepare`].
     pub fn new(play: P, names: Names, mut cluster: Cluster<P::Protocol>) -> Self {
@@ -180,7 +190,7 @@ impl<P: Play> Stage<P> {
                 self.take_frame(None, &letters[index..]);
             }
             let mut arrival = None;
-            if self.cluster.reaches(letter.from, letter.to) {
+            if self.reaches(letter.from, letter.to) {
                 arrival = self.flight(letter);
             }
             self.film.received.extend(arrival.clone());
@@ -255,6 +265,61 @@ impl<P: Play> Stage<P> {
         if has_stored { P::law(self) } else { Ok(()) }
     }
 
+    /// Records the present moment. The messages in `next` have left the network and not arrived.
+    pub(super) fn take_frame(&mut self, delivery: Option<Flight>, next: &[Letter<P>]) {
+        let mut told = self.told.clone();
+        for shown in &self.film.shown {
+            if let Some(index) = told.iter().position(|it| it == shown) {
+                told.remove(index);
+            }
+        }
+        self.film.shown.extend(told.iter().cloned());
+
+        let frame = Frame {
+            delivery,
+            received: std::mem::take(&mut self.film.received),
+            sent: self.flights(&self.cluster.sent[self.film.sent..]),
+            told,
+            rows: self.rows(),
+            flying: self.flights(&[next, &self.cluster.network, &self.delayed].concat()),
+            broken: self.broken(),
+        };
+        self.film.frames.push(frame);
+        self.film.sent = self.cluster.sent.len();
+    }
+
+    /// Describes a message, unless it is never shown.
+    fn flight(&self, letter: &Letter<P>) -> Option<Flight> {
+        if P::is_background(&letter.message) {
+            return None;
+        }
+        let text = P::message(self, &letter.message);
+        Some((row(letter.from), row(letter.to), text))
+    }
+
+    pub(super) fn flights(&self, letters: &[Letter<P>]) -> Vec<Flight> {
+        letters.iter().filter_map(|it| self.flight(it)).collect()
+    }
+
+    fn broken(&self) -> Vec<(usize, usize)> {
+        let mut broken = Vec::new();
+        for (&from, sender) in &self.cluster.nodes {
+            for to in self.cluster.ids().into_iter().filter(|to| *to != from) {
+                if !sender.up || !self.reaches(from, to) || self.lossy.contains(&(from, to)) {
+                    broken.push((row(from), row(to)));
+                }
+            }
+        }
+        broken
+    }
+
+    /// Returns whether a link is up, is not cut in this direction, and ends at a running node.
+    fn reaches(&self, from: NodeId, to: NodeId) -> bool {
+        !self.cluster.cut.contains(&(from, to))
+            && self.cluster.links.contains_key(&(from, to))
+            && self.cluster.node(to).up
+    }
+
     fn report_write(&mut self, id: NodeId, verb: &str, parts: &[String]) {
         if !parts.is_empty() && !self.is_quiet && !self.is_passing {
             self.tell(id, &format!(" {verb} {}", parts.join("; ")));
@@ -279,4 +344,9 @@ impl<P: Play> Stage<P> {
             self.film.shown.extend(self.told.last().cloned());
         }
     }
+}
+
+/// Returns the index of a node among the rows.
+pub(super) const fn row(id: NodeId) -> usize {
+    id.0 as usize - 1
 }
