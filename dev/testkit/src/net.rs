@@ -18,7 +18,7 @@ const BLOCK: u16 = 50;
 
 static RESERVED: Mutex<Reserved> = Mutex::new(Reserved::new());
 
-/// Returns a free TCP port that no other call returns, in any process, until this process ends.
+/// Returns a free port that no other call returns, in any process, until this process ends.
 /// The port therefore stays free before its server starts, and during a restart.
 pub fn free_port() -> u16 {
     RESERVED.lock().unwrap().next_port()
@@ -90,7 +90,7 @@ impl Response {
 /// The blocks of ports that one process has reserved.
 struct Reserved {
     /// A UDP socket at the first port of each block. The kernel gives that port to one process at a
-    /// time, also frees it after a crash, and leaves the TCP port of the same number free.
+    /// time, and also frees it after a crash. No test gets that port, because it may need UDP.
     locks: Vec<UdpSocket>,
     unused: Range<u16>,
 }
@@ -123,7 +123,7 @@ impl Reserved {
 
         let first = lock.local_addr().unwrap().port();
         self.locks.push(lock);
-        first..first + BLOCK
+        first + 1..first + BLOCK
     }
 }
 
@@ -132,6 +132,14 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
+
+    #[test]
+    fn each_port_is_free_for_udp_too() {
+        let mut program = Reserved::new();
+        for _ in 0..=BLOCK {
+            UdpSocket::bind(("127.0.0.1", program.next_port())).unwrap();
+        }
+    }
 
     #[test]
     fn two_programs_get_different_ports_before_any_server_listens() {

@@ -92,8 +92,7 @@ impl Cluster {
     }
 
     fn new(program: &'static str, arguments: Arguments) -> Self {
-        // The reservation itself has the first port for UDP.
-        let ports = reserve_ports().skip(1).take(3);
+        let ports = reserve_ports().take(3);
         Self {
             nodes: [None, None, None],
             program,
