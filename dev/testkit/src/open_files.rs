@@ -58,6 +58,21 @@ pub fn require(files: usize) -> Result<(), String> {
     (files <= *TOTAL).then_some(()).ok_or_else(why)
 }
 
+/// Runs `work` while no thread of this process can open a file, even if another one closes one.
+#[cfg(unix)]
+pub fn with_none(work: impl FnOnce()) {
+    use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+
+    let limits = getrlimit(Resource::Nofile);
+    let none = Rlimit {
+        current: Some(0),
+        ..limits
+    };
+    setrlimit(Resource::Nofile, none).unwrap();
+    work();
+    setrlimit(Resource::Nofile, limits).unwrap();
+}
+
 /// Raises the soft limit as far as the hard limit allows, and returns it.
 #[cfg(unix)]
 fn raise_limit() -> usize {

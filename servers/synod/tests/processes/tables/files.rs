@@ -146,20 +146,33 @@ fn flushes_and_reads_wait_for_a_file_descriptor() {
     let take_all = || Vec::from_iter(std::iter::from_fn(|| File::open("/dev/null").ok()));
     let mut tables = open(directory.path());
     let mut names = Vec::new();
+    // To take all descriptors would not do: the compactor may hold one, and close it later.
+    #[cfg(unix)]
+    {
+        names.push("!".to_owned());
+        commit(&mut tables, &names[0]);
+        let mut sync = tables.syncer().unwrap().unwrap();
+        std::thread::scope(|scope| {
+            synod_testkit::open_files::with_none(|| {
+                let synced = scope.spawn(move || sync().unwrap());
+                std::thread::sleep(Duration::from_millis(100));
+                assert!(!synced.is_finished());
+            });
+        });
+    }
     // With each further descriptor, the shortage hits a later step of the flush.
     for left in 0..4 {
         names.push(left.to_string());
-        commit(&mut tables, &names[left]);
+        commit(&mut tables, &left.to_string());
         let mut sync = tables.syncer().unwrap().unwrap();
         let mut query = tables.views().unwrap().remove(0);
         let mut taken = take_all();
         taken.truncate(taken.len() - left);
         std::thread::scope(|scope| {
-            let synced = scope.spawn(move || sync().unwrap());
+            scope.spawn(move || sync().unwrap());
             let rows = scope.spawn(move || query(&ALL).unwrap());
             // This is the length of the shortage. No result depends on it.
             std::thread::sleep(Duration::from_millis(100));
-            assert!(left > 0 || !synced.is_finished());
             drop(taken);
             assert!(
                 rows.join()
@@ -177,7 +190,10 @@ fn flushes_and_reads_wait_for_a_file_descriptor() {
         "their files are sound",
     );
     drop(taken);
-    assert_eq!(open(directory.path()).query(&ALL).unwrap().len(), 4);
+    assert_eq!(
+        open(directory.path()).query(&ALL).unwrap().len(),
+        names.len()
+    );
 }
 
 #[tokio::test]
