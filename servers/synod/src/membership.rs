@@ -21,7 +21,7 @@ pub(crate) use announcement::{Announcement, Contact, View};
 #[cfg(test)]
 pub(crate) use contacts::AHEAD;
 pub(crate) use contacts::Contacts;
-pub(crate) use contacts::{has_one_version, is_known_without, without_capability};
+pub(crate) use contacts::{has_one_version, is_known_without, voter_clocks, without_capability};
 pub(crate) use founding::Arrival;
 pub(crate) use identity::{STANDALONE, Setup, StorageKind, Volume};
 #[cfg(feature = "planted")]

@@ -11,7 +11,7 @@ use super::gate::{GOSSIP, Gate};
 use super::readiness::Readiness;
 use crate::builtin::{BuiltIn, Restore, ServiceControl, starting_time};
 use crate::failure::{Failure, FailureKind};
-use crate::membership::without_capability;
+use crate::membership::{voter_clocks, without_capability};
 use crate::release::FORMAT_2;
 use crate::runtime::{fresh_seed, lock};
 use crate::wire::{ATTEMPT, SLOW_SYNCS};
@@ -121,15 +121,29 @@ pub(super) async fn allow_order(gate: &Gate, may_order: bool) -> Result<(), Clie
     begin_format(gate).await.ok_or(ClientAnswer::NotLeader)
 }
 
-/// Returns the time of a majority of the clocks. That of the cluster may still be the time of a
-/// backup, or that of clocks which were ahead.
+/// Returns the time of a majority of the clocks, or else of a quorum. That of the cluster may still
+/// be the time of a backup, or that of clocks which were ahead.
 async fn agreed_time(gate: &Gate) -> Option<u64> {
     if !gate.begin().await || !gate.await_time().await {
         return None;
     }
     gate.confirm_time();
     let now = gate.runtime.now();
-    lock(&gate.lifecycle).contacts.agreed_time(now)
+    let (voters, (known, times)): (_, (Vec<_>, Vec<_>)) = {
+        let contacts = &lock(&gate.lifecycle).contacts;
+        if let Some(time) = contacts.agreed_time(now) {
+            return Some(time);
+        }
+        (
+            contacts.own().view.voters.clone(),
+            voter_clocks(contacts, now).unzip(),
+        )
+    };
+    // With weights, the cluster also serves without a majority of its voters.
+    if !gate.node.is_quorum(voters, known).await {
+        return None;
+    }
+    times.into_iter().min()
 }
 
 /// Proposes a control, and waits until this node has applied it.

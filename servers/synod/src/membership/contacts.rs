@@ -20,7 +20,7 @@ use crate::release::Release;
 use crate::status::{RosterEntry, names};
 #[cfg(test)]
 pub(crate) use agreement::AHEAD;
-pub(crate) use agreement::{has_one_version, is_known_without, without_capability};
+pub(crate) use agreement::{has_one_version, is_known_without, voter_clocks, without_capability};
 use relation::Relation;
 
 /// How long a node counts as running after its last announcement. It sends one every second while

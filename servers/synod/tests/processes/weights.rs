@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures::StreamExt as _;
 use synod::test::MemoryCluster;
 use synod::{Server, ServerBuilder};
 
@@ -31,7 +32,10 @@ async fn assert_weighted(cluster: &MemoryCluster, servers: &[Server<Counters>]) 
     for (isolated, writer, is_quorum) in [([3, 4], 0, true), ([1, 2], 2, false)] {
         isolated.into_iter().for_each(|k| cluster.isolate(k));
         tokio::time::sleep(Duration::from_secs(5)).await;
-        let written = patient(&servers[writer]).submit("probe".into()).await;
+        let client = servers[writer]
+            .client()
+            .with_timeout(Duration::from_secs(5));
+        let written = client.submit("probe".into()).await;
         assert_eq!(written.is_ok(), is_quorum, "{written:?}");
         isolated.into_iter().for_each(|k| cluster.reconnect(k));
     }
@@ -112,4 +116,16 @@ async fn wrong_weights_are_refused() {
     ] {
         refuses(MemoryCluster::new(3).node(1).weights(weights), text).await;
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_quorum_that_is_no_majority_starts_the_services() {
+    let cluster = MemoryCluster::new(3);
+    let adjust = |_, node: ServerBuilder| node.weights("node-1=3");
+    stop_all(&start(&cluster, adjust).await).await;
+
+    // The first ordered commands need the time of the other clocks, as a service does.
+    let alone = serve(adjust(1, cluster.node(1))).await;
+    let mut responses = patient(&alone).submit_all(["a".into()]);
+    assert_eq!(responses.next().await, Some(Ok(1)));
 }

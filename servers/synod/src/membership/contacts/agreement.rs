@@ -65,16 +65,14 @@ impl Contacts {
         self.clocks.insert(node, (unix_ms, now));
     }
 
-    /// Returns the latest time that the clocks of a majority of the voters have reached, in ms since the Unix epoch.
+    /// Returns the latest time that the clocks of a majority of the voters have reached, in ms since
+    /// the Unix epoch.
     pub(crate) fn agreed_time(&self, now: Instant) -> Option<u64> {
-        let voters = &self.announcement.view.voters;
-        let clocks = voters.iter().filter_map(|voter| self.clocks.get(voter));
-        let present = |(unix_ms, at): &(u64, Instant)| {
-            unix_ms.saturating_add(now.since(*at).as_millis() as u64)
-        };
-        let mut times = Vec::from_iter(clocks.map(present));
+        let mut times = Vec::from_iter(voter_clocks(self, now).map(|(_, time)| time));
         times.sort_unstable();
-        times.into_iter().nth_back(voters.len() / 2)
+        times
+            .into_iter()
+            .nth_back(self.announcement.view.voters.len() / 2)
     }
 
     /// Ids are random, so a list in their order would look shuffled.
@@ -105,6 +103,17 @@ pub(crate) fn without_capability(of: &Contacts, capability: impl Display) -> Opt
 pub(crate) fn is_known_without(of: &Contacts, capability: &str) -> bool {
     let mut releases = of.members().into_iter().filter_map(|node| of.release(node));
     releases.any(|it| !it.has_capability(capability))
+}
+
+/// Returns the voters whose clocks are known, each with its time.
+pub(crate) fn voter_clocks(of: &Contacts, now: Instant) -> impl Iterator<Item = (NodeId, u64)> {
+    of.announcement.view.voters.iter().filter_map(move |voter| {
+        let (unix_ms, at) = of.clocks.get(voter)?;
+        Some((
+            *voter,
+            unix_ms.saturating_add(now.since(*at).as_millis() as u64),
+        ))
+    })
 }
 
 /// Returns whether all members have last announced the version of this node.
