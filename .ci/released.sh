@@ -47,8 +47,10 @@ build)
     tree=$CARGO_BUILD_BUILD_DIR/released/$release
     git archive "$release" | unpack "$tree"
     cp examples/kv/tests/processes/upgrade/program.rs "$tree/servers/synod/examples/upgrade_program.rs"
-    # With today's versions of the foreign crates, most of them are built already.
+    # With today's versions and profiles of the foreign crates, most of them are built already.
     cp Cargo.lock "$tree"
+    sed -i '/^\[profile\./,$d' "$tree/Cargo.toml"
+    sed -n '/^\[profile\./,$p' Cargo.toml >>"$tree/Cargo.toml"
     cd "$tree"
     cargo build --workspace --example upgrade_program
     echo "$tree/target/debug"

@@ -231,6 +231,7 @@ stage_long() {
     # One unit for each crate lets the compiler inline across modules.
     checked cargo test --workspace --test long --no-fail-fast \
         --config profile.test.opt-level=2 --config profile.test.codegen-units=1 \
+        --config=profile.test.package.synod-{core,node,time}.opt-level=2 \
         --config 'profile.test.package."*".opt-level=0' -- --show-output
     # A hunt whose known seed has moved costs time in each run.
     local log=$work/tests.$BASHPID.log
