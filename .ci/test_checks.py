@@ -10,6 +10,7 @@ import changed
 import manual
 import panics
 import results
+import times
 
 
 class Manual(unittest.TestCase):
@@ -39,6 +40,18 @@ class Results(unittest.TestCase):
         self.assertIn("without a reason", self.complaints("test src/lib.rs - Raft (line 3) ... ignored"))
         self.assertIn("0 are named", self.complaints("test kills ... some output"))
         self.assertIn("no test has passed", self.complaints("", passed=0, ignored=0))
+
+
+class Times(unittest.TestCase):
+    def test_each_stage_gets_a_row_and_the_rest_of_the_page_stays(self) -> None:
+        log = "== fmt: passed, 9 s, 5 + 1 s of processor time\n== long: passed, 600 s, 100 + 20 s of processor time\n"
+        # The end of a run repeats the verdicts.
+        rows = times.stages_in(log + log.replace("== ", ""))
+        page = "a\n<!-- times: stages -->\nold\n<!-- end -->\nb\n<!-- end -->\n"
+        lines = times.with_table(page, "stages", rows, "Measured.").splitlines()
+        self.assertEqual(lines[5:7], ["| `long` | 2.0 | 10.0 |", "| `fmt` | 0.1 | 0.1 |"])
+        self.assertEqual(lines[:2] + lines[-3:], ["a", "<!-- times: stages -->", "<!-- end -->", "b", "<!-- end -->"])
+        self.assertNotIn("old", lines)
 
 
 class Panics(unittest.TestCase):
