@@ -52,7 +52,7 @@ pub(crate) struct Announcement {
     /// those of releases up to 0.1.6 do not.
     pub(crate) listed: Option<Vec<String>>,
     /// A required field that the sender has set, and this node could not read. An empty node then
-    /// waits, and any other node ignores the announcement.
+    /// waits, and any other node learns no contact, member or release from the announcement.
     pub(crate) unknown_field: Option<UnknownField>,
 }
 

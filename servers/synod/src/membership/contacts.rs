@@ -140,6 +140,12 @@ impl Contacts {
             self.with_data.insert(node);
         }
 
+        // An empty node still notes the peer, because it must not found a cluster beside it. The
+        // rules that only stop or hold a node do not depend on this method.
+        if announcement.unknown_field.is_some() && !self.announcement.is_waiting() {
+            return false;
+        }
+
         match self.relation(announcement, source) {
             Relation::Kin => {
                 announcement

@@ -243,12 +243,12 @@ impl Gossip {
         (announcements, failures)
     }
 
-    /// Returns the answers with the key of another cluster, by address.
-    pub(super) fn strangers(&self, key: u64) -> impl Iterator<Item = (&String, &Announcement)> {
+    /// Returns the latest answer from each address.
+    pub(super) fn answers(&self) -> impl Iterator<Item = (&String, &Announcement)> {
         self.asked
             .iter()
-            .filter_map(move |(at, asked)| match &asked.reply {
-                Some(Reply::Announcement(it)) if it.key? != key => Some((at, &**it)),
+            .filter_map(|(at, asked)| match &asked.reply {
+                Some(Reply::Announcement(it)) => Some((at, &**it)),
                 Some(_) | None => None,
             })
     }

@@ -22,7 +22,6 @@ use super::{
     Volume, Weights,
 };
 use crate::cause::Cause;
-use crate::tagged_fields::UnknownField;
 
 /// The time between two ticks of a running node.
 const TICK: Duration = Duration::from_millis(100);
@@ -229,7 +228,7 @@ impl Lifecycle {
     /// Learns from the announcement of a caller, and returns the announcement of this node.
     pub(crate) fn answer(&mut self, call: &Announcement, now: Instant) -> Announcement {
         self.has_news = true;
-        if self.must_ignore(call).is_some() || self.stop_if_misnamed(call) {
+        if self.stop_if_misnamed(call) {
             return self.contacts.announcement();
         }
         self.gossip.hear(&self.contacts, call);
@@ -297,21 +296,7 @@ impl Lifecycle {
         self.has_new_id |= planted!(self.contacts, FoundsAgain);
     }
 
-    /// Returns the required field of a peer that this node cannot read. An empty node still takes
-    /// note of that peer, because it must not found a cluster beside it, and then waits.
-    const fn must_ignore(&self, peer: &Announcement) -> Option<UnknownField> {
-        if self.contacts.own().is_waiting() {
-            return None;
-        }
-        peer.unknown_field
-    }
-
     fn on_reply(&mut self, address: &str, mut reply: Reply, now: Instant) {
-        if let Reply::Announcement(answer) = &reply
-            && let Some(unknown) = self.must_ignore(answer)
-        {
-            reply = Reply::Failed(Cause::Other(format!("{unknown}; upgrade this node")));
-        }
         if matches!(&reply, Reply::Announcement(it) if self.stop_if_misnamed(it)) {
             return;
         }

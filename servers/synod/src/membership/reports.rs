@@ -51,11 +51,20 @@ impl Reports {
 
         all.extend(second_processes(contacts).map(Report::Warning));
 
-        // The log learns of another key only on a link, which the other cluster may not accept.
-        let key = contacts.own().key;
-        let strangers = key.into_iter().flat_map(|key| gossip.strangers(key));
-        let strangers = strangers.filter_map(|(at, other)| stranger(contacts, at, other));
-        all.extend(strangers.map(Report::Warning));
+        for (at, other) in gossip.answers() {
+            // The log learns of another key only on a link, which the other cluster may not accept.
+            if contacts
+                .own()
+                .key
+                .zip(other.key)
+                .is_some_and(|(ours, theirs)| ours != theirs)
+            {
+                all.extend(stranger(contacts, at, other).map(Report::Warning));
+            } else if let Some(unknown) = other.unknown_field {
+                let text = format!("ignores what {at} announces: {unknown}. Upgrade this node");
+                all.push(Report::Warning(Cause::Other(text)));
+            }
+        }
 
         let missing = contacts.missing();
         if missing.is_empty() {

@@ -7,6 +7,9 @@
 //! | a response to a client of 0.2.0 | the code of the kind of a refusal | the response |
 //!
 //! A frame has only one kind, so a refusal never travels in a [`Response::Many`].
+//!
+//! The operations of `Server::admin` and relayed calls name no version, so their responses have no
+//! tagged fields.
 
 use std::io;
 

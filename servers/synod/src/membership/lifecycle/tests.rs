@@ -71,5 +71,10 @@ fn a_running_node_goes_on_and_learns_nothing_from_a_peer_with_an_unknown_require
         let roster = a.contacts.roster();
         let b = roster.iter().find(|it| it.node != a.id());
         assert_eq!(b.is_some_and(|it| it.is_running), is_heard, "{roster:?}");
+        assert_eq!(
+            reports.contains("ignores what b:1 announces"),
+            !is_heard,
+            "{reports}"
+        );
     }
 }
