@@ -11,10 +11,10 @@ mod watchdog;
 
 use std::time::Duration;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use synod_core::client::{ClientAnswer, ClientCall, ClientRequest, ClientResponse, RequestId};
 use synod_core::codec::formats::{boxed, nanos};
-use synod_core::{ClusterId, Decode, DecodeError, LogIndex, NodeId, ReadLevel};
+use synod_core::{ClusterId, Decode, DecodeError, Encode, LogIndex, NodeId, ReadLevel};
 
 use crate::failure::Failure;
 use crate::status::{NodeDetails, NodeStatus, Roster};
@@ -101,8 +101,8 @@ pub(crate) enum Call {
     Many(Many),
 }
 
-/// Commands, or queries of one level, that travel together. Only a server whose roster says so knows
-/// them.
+/// Commands, or queries of one level, that travel together. A client sends them only to a server
+/// whose roster says that it takes them.
 ///
 /// The response is [`Response::Many`], or one [`Response::Call`] that holds for all. The numbers that
 /// follow `id` are reserved, one for each request.
@@ -154,6 +154,8 @@ pub(crate) enum Response {
     /// The responses to the [`Many`] with this number. Each missing one follows on its own.
     Many(RequestId, Vec<Option<ClientResponse>>),
     Groups(Vec<String>),
+    /// The slow query with this number is still running.
+    KeepAlive(RequestId),
 }
 
 impl Call {
@@ -263,7 +265,8 @@ synod_core::codec! {
         34 => Call(Call::Many(Many { id, is_ordered, requests via joined })),
     };
 
-    enum Response: "response" {
+    enum Response as Rows: "response" {
+        ..,
         0 => Call(response),
         1 => Status(status via boxed),
         2 => Done(index),
@@ -278,6 +281,35 @@ synod_core::codec! {
         11 => Groups(names),
         // The tag 255 begins a response with tagged fields.
     };
+}
+
+/// A keep-alive travels as a `Busy` for the complement of its number, which no request has.
+impl Encode for Response {
+    fn encode(&self, out: &mut BytesMut) {
+        let Self::KeepAlive(RequestId(id)) = self else {
+            return Rows::encode(self, out);
+        };
+        let busy = ClientResponse {
+            id: RequestId(!id),
+            attempt: 1,
+            leader: None,
+            answer: ClientAnswer::Busy,
+        };
+        Rows::encode(&Self::Call(busy), out);
+    }
+}
+
+impl Decode for Response {
+    fn decode(input: &mut Bytes) -> Result<Self, DecodeError> {
+        Ok(match Rows::decode(input)? {
+            Self::Call(ClientResponse {
+                id: RequestId(id),
+                answer: ClientAnswer::Busy,
+                ..
+            }) if id > u64::MAX / 2 => Self::KeepAlive(RequestId(!id)),
+            response => response,
+        })
+    }
 }
 
 /// Decodes requests that travel together. Each takes memory, so their number has a limit.

@@ -5,8 +5,8 @@
 //! 2. The leader nominates the successor, which announces that it leads.
 //! 3. The leader nominates the successor to its other learners. They and the leader join the successor.
 //!
-//! A nomination is the leader's vote for another node. A node of a version without transfers ignores it: as the
-//! successor it lets the transfer time out, and as another learner it finds the successor by an election.
+//! A nomination is the leader's vote for another node. It keeps that form in traces, because only its
+//! receiver knows that the sender leads.
 
 use synod_core::{Instant, NodeId, Refusal};
 

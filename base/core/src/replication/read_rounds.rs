@@ -45,11 +45,11 @@ impl ReadRounds {
     }
 
     /// Adds the [check](super::StandingNode::take_check) of the term for which an older copy waits.
-    /// It is a read with a reserved ticket, whose answer stays on this node.
+    /// It is a read of this node as its own peer, so its answer stays here, and needs no ticket.
     #[cold]
     pub fn add_check(&mut self, node: &impl ServingNode, check: u64, index: LogIndex) {
         let (own, round) = (node.replica().id(), self.request_round());
-        self.queue.peer(own, check, Standing::TICKET, index, round);
+        self.queue.peer(own, check, Ticket(0), index, round);
     }
 
     /// Requests another round, and returns its number. Answers to the current round may have been

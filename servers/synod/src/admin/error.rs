@@ -183,6 +183,7 @@ pub(super) fn reason(response: Response) -> Failure {
         Response::Unfinished(why) => printable(&why).into(),
         Response::Unknown => "the change is not known to be committed".into(),
         Response::Call(_)
+        | Response::KeepAlive(_)
         | Response::Done(_)
         | Response::Status(_)
         | Response::Details(_)

@@ -8,8 +8,6 @@
 //! | 2, 253, an index | a query for the feed: see `engine::feed_page` |
 //! | 2, 254, … | a command that keeps its order: see `in_order` |
 //! | 2, 255, … | an entry of a server for all services: see `control` |
-//!
-//! A server of a release without services refuses all but the first, as values of an unknown format.
 
 use std::fmt;
 

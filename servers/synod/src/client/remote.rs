@@ -299,21 +299,24 @@ fn deliver(
             fits.then_some(leader).ok_or_else(misfit)
         }
         Response::Call(response) => {
-            let (id, leader) = (response.id, response.leader);
-            if let Some(reply) = sent.remove(&id) {
+            let leader = response.leader;
+            if let Some(reply) = sent.remove(&response.id) {
                 reply.send(Ok(response));
-            } else if let Some(running) = sent.remove(&KeepAlive::id(id)) {
-                if let Reply::One {
-                    alive: Some(alive), ..
-                } = &running
-                    && !running.is_canceled()
-                {
-                    alive.renew(dialler.runtime.now());
-                    dialler.keep_alive.renew(dialler.runtime.now());
-                }
-                sent.insert(KeepAlive::id(id), running);
             }
             Ok(leader)
+        }
+        Response::KeepAlive(id) => {
+            if let Some(
+                running @ Reply::One {
+                    alive: Some(alive), ..
+                },
+            ) = sent.get(&id)
+                && !running.is_canceled()
+            {
+                alive.renew(dialler.runtime.now());
+                dialler.keep_alive.renew(dialler.runtime.now());
+            }
+            Ok(None)
         }
         other => Err(io::Error::other(format!("it answers {other:?}"))),
     }

@@ -196,9 +196,7 @@ impl<'a, F: Future<Output = Answered<'a>>> OpenCalls<'a, F> {
             if is_saturated && !read.has_begun && leaves() {
                 read.leave();
             } else if is_saturated || runs && lockstep::since(read.arrived) >= SLOW_QUERY {
-                let mut sign = read.call.response(ClientAnswer::Busy);
-                sign.id = KeepAlive::id(sign.id);
-                send(Response::Call(sign));
+                send(Response::KeepAlive(*read.call.id_mut()));
             }
         }
     }

@@ -165,8 +165,8 @@ impl Engine {
         }
         let serving = found.serving(&state.records.suspects());
         for (node, digest) in found.digests.iter().copied().filter(|_| serving.is_some()) {
-            // A release without records cannot read a snapshot that has one. So with `Report`, a
-            // node records only its own difference, which its next replay must know.
+            // `Report` isolates no node. So a node records only its own difference, which its next
+            // replay must know.
             let is_own = Some(node) == self.node && self.app.is_typed();
             let is_needed = is_own || self.options.divergence != Divergence::Report;
             let differs = Some(digest) != serving;

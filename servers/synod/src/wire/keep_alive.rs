@@ -4,7 +4,6 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use synod_core::Instant;
-use synod_core::client::RequestId;
 
 use crate::runtime::lock;
 
@@ -28,10 +27,5 @@ impl KeepAlive {
 
     pub(crate) fn holds(&self, now: Instant) -> bool {
         now < *lock(&self.0)
-    }
-
-    /// Converts between the number of a call and that of its keep-alives.
-    pub(crate) const fn id(id: RequestId) -> RequestId {
-        RequestId(!id.0)
     }
 }

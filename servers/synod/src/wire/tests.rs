@@ -103,6 +103,10 @@ fn responses_keep_their_bytes() {
     };
     let golden = format!("00 {}", hex(&response));
     pin(Response::Call(response.clone()), &golden);
+    pin(
+        Response::KeepAlive(RequestId(7)),
+        "00 01 f8ffffffffffffff 01000000 00 03",
+    );
     let golden = format!("0a 0200000000000000 02000000 00 01 {}", hex(&response));
     let many = Response::Many(RequestId(2), vec![None, Some(response)]);
     pin(many, &golden);

@@ -20,6 +20,7 @@ use crate::wire::{CHUNK_TIMEOUT, Operation, Request};
 // know a word closes the connection. A change of the digest's definition needs a new word.
 const DIGEST: &[u8] = b"digest 2";
 const SNAPSHOT_PART: &[u8] = b"repair 1";
+/// Release 0.2.0 sends this word with several parts, and reads both alike.
 const SNAPSHOT_PARTS: &[u8] = b"repair 2";
 const READINGS: &[u8] = b"reading 1";
 const LETTERS: &[u8] = b"relay 1";
@@ -71,15 +72,7 @@ impl PeerRequest {
                 transfer,
                 number,
                 part,
-            } => {
-                let has_several = part.as_ref().is_some_and(|it| it.len() > PART);
-                let word = if has_several {
-                    SNAPSHOT_PARTS
-                } else {
-                    SNAPSHOT_PART
-                };
-                (word, (transfer, (number, part)).to_bytes())
-            }
+            } => (SNAPSHOT_PART, (transfer, (number, part)).to_bytes()),
             Self::Readings(commands) => (READINGS, commands.to_bytes()),
             Self::Letters(letters) => (LETTERS, letters),
             Self::Operation(number, operation) => {
