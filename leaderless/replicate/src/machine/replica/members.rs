@@ -48,7 +48,8 @@ impl Replica {
             list: list.number,
             layout: list.is_founded().then(|| list.target().layout.clone()),
             moving_from: node.is_changing().then(|| list.current.layout.clone()),
-            is_asking: list.is_founded() && self.changes.wish.is_some(),
+            is_asking: (self.changes.wish.as_ref())
+                .is_some_and(|wish| list.is_founded() || !wish.is(&list.current)),
             refusal: self.changes.refusal,
             is_listed: list.lists(id) && (list.is_founded() || !node.is_outside()),
             may_stop: is_known && !list.lists(id) && handing_over == 0,

@@ -170,7 +170,7 @@ fn a_member_that_is_down_since_before_the_upgrade_holds_up_changes_and_no_reques
     shop.restart(4);
     shop.ask(1, [1, 2, 4]);
     let status = shop.status(1);
-    assert_eq!((status.list, status.refusal), (0, None));
+    assert_eq!((status.list, status.is_asking), (0, true));
     assert_eq!(status.unreachable, [n(3)]);
     assert_eq!(texts(&shop.read(1, "k")), ["a"]);
     shop.start(3, Journal::default());
