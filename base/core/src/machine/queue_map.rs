@@ -73,7 +73,8 @@ impl<K: Ord + Copy, V> QueueMap<K, V> {
         self.slots.into_iter().filter_map(|slot| slot.1)
     }
 
-    pub(crate) fn get(&self, key: &K) -> Option<&V> {
+    /// Returns the value of `key`.
+    pub fn get(&self, key: &K) -> Option<&V> {
         self.slots[self.position(key).ok()?].1.as_ref()
     }
 

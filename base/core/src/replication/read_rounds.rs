@@ -1,6 +1,6 @@
 //! How a leader uses the [`ReadIndexQueue`].
 
-use super::{ForwardRefusal, ReadIndexQueue, ReadOrigin, Round, ServingNode, Standing};
+use super::{ForwardRefusal, ReadIndexQueue, ReadOrigin, Round, ServingNode};
 use crate::machine::{LogIndex, NodeId, Ticket};
 use crate::replicated_log::Refusal;
 

@@ -15,7 +15,7 @@ use super::Endpoint;
 use super::answered::{Answered, Work};
 use super::budget::Ticket;
 use crate::runtime::lock;
-use crate::wire::{Call, KeepAlive, Request, Response, SLOW_QUERY};
+use crate::wire::{Call, Request, Response, SLOW_QUERY};
 
 /// How long a read waits for one slow query before it tries the other nodes again.
 const LONGEST_WAIT: Duration = Duration::from_secs(2);
