@@ -47,10 +47,10 @@ class Times(unittest.TestCase):
         log = "== fmt: passed, 9 s, 5 + 1 s of processor time\n== long: passed, 600 s, 100 + 20 s of processor time\n"
         # The end of a run repeats the verdicts.
         rows = times.stages_in(log + log.replace("== ", ""))
-        page = "a\n<!-- times: stages -->\nold\n<!-- end -->\nb\n<!-- end -->\n"
-        lines = times.with_table(page, "stages", rows, "Measured.").splitlines()
+        page = "a\n<!-- times -->\nold\n<!-- end -->\nb\n<!-- end -->\n"
+        lines = times.with_table(page, rows, "Measured.").splitlines()
         self.assertEqual(lines[5:7], ["| `long` | 2.0 | 10.0 |", "| `fmt` | 0.1 | 0.1 |"])
-        self.assertEqual(lines[:2] + lines[-3:], ["a", "<!-- times: stages -->", "<!-- end -->", "b", "<!-- end -->"])
+        self.assertEqual(lines[:2] + lines[-3:], ["a", "<!-- times -->", "<!-- end -->", "b", "<!-- end -->"])
         self.assertNotIn("old", lines)
 
 

@@ -1,15 +1,13 @@
-"""Measures a fresh clone of the last commit, and writes the times into bench/results/build.md.
+"""Measures the README's commands and the stages of CI in a fresh clone of the last commit.
 
-    python3 .ci/times.py readme    the README's two commands
-    python3 .ci/times.py stages    the stages of `bash .ci/run`
-
-Run it on an idle machine. It writes nothing if a command or a stage fails.
+Run it on an idle machine. It writes the times into bench/results/build.md, unless a command or a stage fails.
 """
 
 import datetime
 import os
 import re
 import resource
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -21,7 +19,6 @@ ROOT = Path(__file__).resolve().parent.parent
 PAGE = ROOT / "bench/results/build.md"
 
 DEMO = "cargo run -p synod-kv --no-default-features -- demo"
-TESTS = "cargo test --workspace"
 
 # As `run_stages` of `.ci/run` prints it.
 VERDICT = re.compile(r"^== (\w+): passed, (\d+) s, (\d+) \+ (\d+) s of processor time$", re.MULTILINE)
@@ -56,18 +53,13 @@ def measure(work: str, command: str, clone: Path) -> tuple[Row, str]:
     return Row(work, processor_seconds() - used, time.monotonic() - began), "".join(lines)
 
 
-def readme(clone: Path) -> list[Row]:
-    readme_text = (clone / "README.md").read_text()
-    for command in DEMO, TESTS:
-        if f"\n{command}\n" not in readme_text:
-            sys.exit(f"the README no longer has the command `{command}`")
-    steps = (f"`{DEMO}`", DEMO), (f"`{TESTS}`: the build", f"{TESTS} --no-run"), (f"`{TESTS}`: the run", TESTS)
-    return [measure(work, command, clone)[0] for work, command in steps]
-
-
-def stages(clone: Path) -> list[Row]:
-    whole, log = measure("all", "bash .ci/run", clone)
-    return [*stages_in(log), whole]
+def measure_all(clone: Path) -> list[Row]:
+    if f"\n{DEMO}\n" not in (clone / "README.md").read_text():
+        sys.exit(f"the README no longer has the command `{DEMO}`")
+    demo, _ = measure("the README's demonstration", DEMO, clone)
+    shutil.rmtree(clone / "target")
+    whole, log = measure("all of `.ci/run`", "bash .ci/run", clone)
+    return [demo, whole, *stages_in(log)]
 
 
 def stages_in(log: str) -> list[Row]:
@@ -87,26 +79,25 @@ def conditions() -> str:
     return f"Measured on {today}, on Linux with Rust {rust} and {len(models)} cores of the processor {models[0]}."
 
 
-def with_table(page: str, part: str, rows: list[Row], footer: str) -> str:
-    """Returns the page with these rows between the marks of a part."""
+def with_table(page: str, rows: list[Row], footer: str) -> str:
+    """Returns the page with these rows between its marks."""
     lines = ["| | processor minutes | elapsed minutes |", "|---|--:|--:|"]
     lines += [f"| {row.work} | {row.processor / 60:.1f} | {row.elapsed / 60:.1f} |" for row in rows]
-    mark = f"<!-- times: {part} -->\n"
+    mark = "<!-- times -->\n"
     before, rest = page.split(mark)
     after = rest[rest.index("<!-- end -->") :]
     return before + mark + "\n" + "\n".join(lines) + f"\n\n{footer}\n\n" + after
 
 
 def main() -> None:
-    parts = {"readme": readme, "stages": stages}
-    if len(sys.argv) != 2 or sys.argv[1] not in parts:
+    if len(sys.argv) > 1:
         sys.exit(__doc__)
     with tempfile.TemporaryDirectory() as directory:
         # Tests that run as root start their databases as another user.
         Path(directory).chmod(0o755)
         subprocess.run(["git", "clone", "--quiet", ROOT, directory], check=True)
-        rows = parts[sys.argv[1]](Path(directory))
-    PAGE.write_text(with_table(PAGE.read_text(), sys.argv[1], rows, conditions()))
+        rows = measure_all(Path(directory))
+    PAGE.write_text(with_table(PAGE.read_text(), rows, conditions()))
 
 
 if __name__ == "__main__":
