@@ -28,6 +28,9 @@ impl App {
 
     /// Starts the node of this process, or starts it again after it has stopped.
     ///
+    /// Any program that reaches the port of the application also reaches the tunnels. So beyond
+    /// loopback, the start fails unless `node` has `tls` or `trusted_network(true)`.
+    ///
     /// # Errors
     ///
     /// As for [`ServerBuilder::start`].

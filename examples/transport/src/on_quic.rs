@@ -9,6 +9,9 @@ use tokio_util::compat::TokioAsyncReadCompatExt as _;
 
 /// An endpoint with the settings for a server and a default for clients. The certificate of each
 /// server has the name `synod`.
+///
+/// QUIC admits any client unless these settings require a certificate of it. Only then may a node
+/// set `trusted_network(true)` in place of `tls`.
 #[derive(Debug)]
 pub struct Quic(pub Endpoint);
 

@@ -56,13 +56,6 @@ pub trait Network: Send + Sync {
     ///
     /// The error of the medium. The transport reports it and calls again after a short pause.
     async fn accept(&self) -> io::Result<Incoming>;
-
-    /// Returns the address at which any program can open streams to this network. A server applies
-    /// its rule on TLS to it, as to a port. Default: `None`, for a network that the application
-    /// protects. A wrapper should pass this on.
-    fn open_address(&self) -> Option<&str> {
-        None
-    }
 }
 
 macro_rules! forward_network {
@@ -79,10 +72,6 @@ macro_rules! forward_network {
 
             async fn accept(&self) -> io::Result<Incoming> {
                 (**self).accept().await
-            }
-
-            fn open_address(&self) -> Option<&str> {
-                (**self).open_address()
             }
         }
     };

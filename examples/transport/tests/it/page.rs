@@ -19,6 +19,7 @@ async fn page(listener: TcpListener) -> Result<(), Box<dyn Error>> {
         .peers("orders-0=a:8080, orders-1=b:8080, orders-2=c:8080")
         .peer_network(peers)
         .client_network(clients)
+        .tls("tls/nodes.pem", "tls/nodes.key", "tls/ca.pem")
         .data("/var/lib/orders")
         .start(Stock::default())
         .await?;
@@ -26,6 +27,7 @@ async fn page(listener: TcpListener) -> Result<(), Box<dyn Error>> {
     // In another process:
     let network = Tunnel::new(|address| connect(address, "/synod/clients"));
     let remote = ClientBuilder::new("orders", "a:8080").network(network);
+    let remote = remote.tls("tls/client-admin.pem", "tls/client-admin.key", "tls/ca.pem");
     let client = remote.clone().connect::<Stock>().await?;
     let admin = remote.build_admin()?;
     Ok(())

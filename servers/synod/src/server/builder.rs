@@ -145,13 +145,17 @@ impl ServerBuilder {
     /// Connects to the peers through a network of your own, such as a [`Tunnel`](synod_node::stream::Tunnel)
     /// in your HTTP or gRPC server. The node then opens no port for peers, and ignores
     /// [`listen`](Self::listen). Addresses are `HOST:PORT`, or paths. Default: TCP.
+    ///
+    /// Beyond loopback, the network needs TLS or [`trusted_network`](Self::trusted_network), as a
+    /// port does.
     pub fn peer_network(mut self, network: impl Network + 'static) -> Self {
         self.settings.peer_network = Some(Arc::new(network));
         self
     }
 
     /// Accepts clients from a network of your own instead of a port. The network must be another
-    /// than that for peers. Without TLS, each of these clients has all [`rights`](Self::rights).
+    /// than that for peers. Without TLS, each of these clients has all [`rights`](Self::rights),
+    /// so beyond loopback the node needs TLS or [`trusted_network`](Self::trusted_network).
     ///
     /// The node announces the address in [`clients`](Self::clients) to them, or else its own
     /// address among the peers.
@@ -204,9 +208,9 @@ impl ServerBuilder {
     ///
     /// Without this setting, a node opens such a port only if all its listed and listening
     /// addresses are loopback addresses or `localhost`. A [`security`](Self::security) layer counts
-    /// as TLS, except `InsecurePlaintext`. A
-    /// [`MessageNetwork`](synod_node::datagram::MessageNetwork) counts as a port. You protect any
-    /// other network of your own yourself.
+    /// as TLS, except `InsecurePlaintext`. A [network of your own](Self::peer_network) counts as a
+    /// port, and a path as an address beyond loopback. If that network authenticates both ends
+    /// itself, set this instead of TLS.
     pub const fn trusted_network(mut self, is_trusted: bool) -> Self {
         self.settings.trusts_network = is_trusted;
         self

@@ -156,6 +156,7 @@ impl MemoryCluster {
         let is_listed = |host: &String| host == CLIENT || self.addresses().any(|it| it == *host);
         let has_not_grown = lock(&self.hosts).keys().all(is_listed);
         lists_all_nodes(builder.peers(String::from_iter(peers)), has_not_grown)
+            .trusted_network(true)
             .peer_network(self.network(node))
             .client_network(self.interface(self.address(node), CLIENTS))
     }
@@ -238,7 +239,8 @@ impl MemoryCluster {
     }
 
     /// Returns the network on which a node reaches its peers. To inject faults, wrap it and pass it
-    /// to [`peer_network`](ServerBuilder::peer_network).
+    /// to [`peer_network`](ServerBuilder::peer_network). A builder that is not from
+    /// [`node`](Self::node) also needs [`trusted_network`](ServerBuilder::trusted_network).
     pub fn network(&self, node: u64) -> impl Network + use<> {
         self.interface(self.address(node), PEERS)
     }

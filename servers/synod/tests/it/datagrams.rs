@@ -102,7 +102,7 @@ async fn found(
     protocol: Protocol,
 ) -> (Vec<Server<Counters>>, Client<Counters>) {
     let servers = join_all([1, 2, 3].map(|k| {
-        let node = cluster.node(k).protocol(protocol).trusted_network(true);
+        let node = cluster.node(k).protocol(protocol);
         serve(node.peer_network(medium.bind(&cluster.address(k))))
     }));
     let servers = soon(servers).await;
@@ -271,27 +271,16 @@ async fn the_function_that_sends_may_deliver() {
 async fn beyond_loopback_the_network_needs_tls_or_trust() {
     let (site, medium) = (Site::new(1), Medium::new(0));
     let [files] = site.certificates(["nodes"]);
-    let node = |listed: &str, own| {
-        let node = Server::named("orders", "a").peers(format!("a={listed}"));
-        node.data(site.data(1)).peer_network(medium.bind(own))
+    let node = |address: &str| {
+        let node = Server::named("orders", "a").peers(format!("a={address}"));
+        node.data(site.data(1)).peer_network(medium.bind(address))
     };
-    let (local, any, topic) = ("127.0.0.1:1", "0.0.0.0:1", "/queue/a");
-    let checked = synod::check_ports(&node(topic, topic));
-    assert_says(checked, "\"/queue/a\" is not a loopback address");
-    for (node, port) in [
-        (node(local, any), "peers at \"0.0.0.0:1\""),
-        (node("a.invalid:1", local), "peers at \"127.0.0.1:1\""),
-        (node(local, local).client_network(medium.bind(any)), "peers"),
-    ] {
-        soon(refuses(node, &format!("the port for {port}"))).await;
-    }
-    for node in [
-        node(local, local),
-        node(topic, topic).trusted_network(true),
-        node(local, any).trusted_network(true),
-        with_tls(node(local, any), &files),
-    ] {
-        synod::check_ports(&node).unwrap();
+    synod::check_ports(&node("127.0.0.1:1")).unwrap();
+    for address in ["a.invalid:1", "/queue/a"] {
+        let words = format!("the port for peers at {address:?}");
+        soon(refuses(node(address), &words)).await;
+        synod::check_ports(&node(address).trusted_network(true)).unwrap();
+        synod::check_ports(&with_tls(node(address), &files)).unwrap();
     }
 }
 

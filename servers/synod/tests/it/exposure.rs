@@ -21,6 +21,9 @@ use crate::support::{
 /// An address that is reserved for documentation.
 const REMOTE: &str = "192.0.2.1:7000";
 
+/// The address of a tunnel on loopback.
+const LOCAL: &str = "127.0.0.1:7000";
+
 /// Returns the builder of the only node of a cluster, with all defaults and no port for clients.
 fn only_node(site: &Site, address: &str) -> ServerBuilder {
     let node = Server::named("orders", "a").peers(format!("a={address}"));
@@ -59,8 +62,9 @@ async fn beyond_loopback_a_port_without_tls_is_refused_before_anything_is_create
     let group = host.unwrap().group(1).peers(format!("a={REMOTE}"));
     let with_peer = local().peers(format!("a={}, b=b.invalid:1", site.address(1)));
     let standalone = Server::standalone("orders", site.data(1));
-    let tunnelled = with_clients().peer_network(tunnel());
-    let half_secure = with_clients().security(OwnLayer, InsecurePlaintext);
+    let tunnelled = |address| only_node(&site, address).peer_network(tunnel());
+    let for_clients = |address| tunnelled(address).client_network(tunnel());
+    let half_secure = |node: ServerBuilder| node.security(OwnLayer, InsecurePlaintext);
     for (node, port, remote) in [
         (behind_proxy(&site), "peers", REMOTE),
         (with_peer, "peers", "b.invalid:1"),
@@ -68,8 +72,11 @@ async fn beyond_loopback_a_port_without_tls_is_refused_before_anything_is_create
         (local().clients("[::]:0"), "peers", "[::]:0"),
         (group.data(site.data(1)), "peers", REMOTE),
         (with_clients().security(erased, OwnLayer), "peers", REMOTE),
-        (half_secure, "clients", REMOTE),
-        (tunnelled, "clients", REMOTE),
+        (half_secure(with_clients()), "clients", REMOTE),
+        (tunnelled(REMOTE), "peers", REMOTE),
+        (tunnelled("/queue/a"), "peers", "/queue/a"),
+        (for_clients(LOCAL).clients(REMOTE), "peers", REMOTE),
+        (half_secure(for_clients(REMOTE)), "clients", REMOTE),
         (standalone.clients("0.0.0.0:0"), "clients", "0.0.0.0:0"),
     ] {
         assert_says(
@@ -91,7 +98,10 @@ async fn a_plain_cluster_continues_with_tls_a_trusted_network_or_without_a_port(
     let [files] = site.certificates(["nodes"]);
     let with_clients = || behind_proxy(&site).clients(site.server(1));
     let half_secure = with_clients().security(OwnLayer, InsecurePlaintext);
-    let tunnelled = with_clients().peer_network(tunnel());
+    let tunnelled = |address| {
+        let node = only_node(&site, address).peer_network(tunnel());
+        node.client_network(tunnel())
+    };
     let nodes = [
         only_node(&site, site.address(1)),
         only_node(&site, "localhost:7000").listen(site.address(1)),
@@ -100,12 +110,35 @@ async fn a_plain_cluster_continues_with_tls_a_trusted_network_or_without_a_port(
         with_clients().security(OwnLayer, OwnLayer),
         behind_proxy(&site).security(OwnLayer, InsecurePlaintext),
         half_secure.trusted_network(true),
-        tunnelled.client_network(tunnel()),
+        tunnelled(LOCAL),
+        tunnelled(REMOTE).trusted_network(true),
+        tunnelled("/run/a.sock").trusted_network(true),
+        with_tls(tunnelled(REMOTE), &files),
     ];
     for (count, node) in (1..).zip(nodes) {
         let server = soon(serve(node)).await;
         assert_eq!(patient(&server).submit("n".into()).await, Ok(count));
         server.shutdown().await.unwrap();
+    }
+}
+
+#[test]
+fn a_standalone_node_needs_protection_only_for_its_clients() {
+    let standalone = || Server::standalone("orders", "unused");
+    let tunnelled = || standalone().client_network(tunnel());
+    assert_says(synod::check_ports(&tunnelled()), "may lead beyond loopback");
+    let remote = synod::check_ports(&tunnelled().clients(REMOTE));
+    assert_says(remote, "the port for clients at");
+    for node in [
+        standalone(),
+        standalone()
+            .clients(REMOTE)
+            .security(InsecurePlaintext, OwnLayer),
+        tunnelled().clients(LOCAL),
+        tunnelled().trusted_network(true),
+        tunnelled().security(InsecurePlaintext, OwnLayer),
+    ] {
+        synod::check_ports(&node).unwrap();
     }
 }
 
@@ -154,6 +187,7 @@ async fn beyond_loopback_a_node_without_its_volume_founds_no_second_cluster() {
 fn on_own_network(site: &Site, memory: &MemoryCluster, k: u64) -> Start {
     let peers = format!("n1={}, n2={}", memory.address(1), memory.address(2));
     let node = Server::named("orders", format!("n{k}")).peers(peers);
+    let node = node.trusted_network(true);
     Start::new(node.data(site.data(k)).peer_network(memory.network(k)))
 }
 

@@ -36,6 +36,7 @@ impl Peers {
         Server::named("orders", name(k))
             .peers(String::from_iter(peers))
             .peer_network(self.cluster.network(k))
+            .trusted_network(true)
             .data(self.root.path().join(name(k)))
             .protocol(self.protocol)
             .join(k > 3)

@@ -102,6 +102,7 @@ fn a_node_beyond_loopback_prints_why_it_waits() {
         let (cluster, site) = (MemoryCluster::new(2), Site::new(2));
         let start = async |k, name| {
             let node = Server::named("orders", name).peers("a=node-1:1, b=node-2:1");
+            let node = node.trusted_network(true);
             serve(node.peer_network(cluster.network(k)).data(site.data(k))).await
         };
         let next_step = || tokio::task::spawn_blocking(|| io::stdin().lines().next());

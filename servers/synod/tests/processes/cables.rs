@@ -49,6 +49,7 @@ impl Cables {
     /// Gives a server the ports of a host.
     pub(crate) fn plugged(&self, server: ServerBuilder, host: u64) -> ServerBuilder {
         server
+            .trusted_network(true)
             .peer_network(Plug(self.clone(), host))
             .client_network(self.cluster.network(CLIENT_PORT + host))
             .clients(self.cluster.address(CLIENT_PORT + host))

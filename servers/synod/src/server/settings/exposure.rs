@@ -2,23 +2,28 @@
 //!
 //! The rule reads the settings and resolves no name. A name may lead to another address at the next
 //! connection, and the same settings must mean the same on all nodes and at all starts.
+//!
+//! A network of the application counts as a port at the address in the settings. Only that network
+//! knows where a path leads, which may be a topic of a broker. So no path is on loopback.
 
 use synod_node::stream::is_loopback;
 
 use super::Settings;
-use crate::addresses::{is_path, parse_name, parse_names};
+use crate::addresses::{parse_name, parse_names};
 use crate::cause::Cause;
 use crate::error::StartError;
+use crate::membership::STANDALONE;
 
 /// The addresses of a node, as far as its settings tell.
 pub(crate) struct Exposure {
-    /// The addresses of the ports for peers and for clients. A network of the application has one
-    /// only if it says so.
+    /// The addresses of the ports for peers and for clients.
     ports: [Option<String>; 2],
     /// A listening or listed address that is not on loopback.
     remote: Option<String>,
     /// Whether the node uses a network of the application, which may lead anywhere.
     has_own_network: bool,
+    /// Whether the node accepts clients from such a network, and the settings have no address for it.
+    has_unknown_port: bool,
 }
 
 impl Exposure {
@@ -29,27 +34,21 @@ impl Exposure {
         let ports = match &settings.shared {
             Some(host) => [&host.peers, &host.clients].map(|it| Some(it.address.to_string())),
             None => {
-                let peers = settings.listen.as_ref().or_else(|| listed.get(&name));
-                [
-                    (peers, &settings.peer_network),
-                    (settings.clients.as_ref(), &settings.client_network),
-                ]
-                .map(|(port, network)| match network {
-                    Some(network) => network.open_address().map(str::to_owned),
-                    None => port.cloned(),
-                })
+                // No peer reaches a standalone node, and its address is a placeholder.
+                let own = listed.get(&name);
+                let real = own.filter(|address| (name.as_str(), address.as_str()) != STANDALONE);
+                let peers = match settings.peer_network {
+                    Some(_) => real,
+                    None => settings.listen.as_ref().or(own),
+                };
+                let default = settings.client_network.as_ref().and(real);
+                [peers, settings.clients.as_ref().or(default)].map(Option::<&String>::cloned)
             }
         };
-        let remote = {
-            let mut all = ports.iter().flatten().chain(listed.values());
-            // On a network that any program reaches, a path may name a topic of a broker.
-            let networks = [&settings.peer_network, &settings.client_network];
-            let networks = networks.into_iter().flatten();
-            let mut open = networks.filter_map(|it| it.open_address());
-            let path = open.find(|it| is_path(it.trim())).map(str::to_owned);
-            all.find(|it| !is_local(it)).cloned().or(path)
-        };
+        let mut all = ports.iter().flatten().chain(listed.values());
+        let remote = all.find(|it| !is_loopback(it)).cloned();
         Self {
+            has_unknown_port: settings.client_network.is_some() && ports[1].is_none(),
             ports,
             remote,
             has_own_network: settings.peer_network.is_some() || settings.client_network.is_some(),
@@ -68,14 +67,23 @@ pub(crate) fn check_ports(settings: &Settings) -> Result<(), StartError> {
     if settings.tls.is_some() {
         return Ok(());
     }
-    let Exposure { ports, remote, .. } = Exposure::of(settings);
-    let Some(remote) = remote.filter(|_| !settings.trusts_network) else {
+    if settings.trusts_network {
+        return Ok(());
+    }
+    let exposure = Exposure::of(settings);
+    let layers = settings.security.as_ref();
+    let is_open = |position: usize| layers.is_none_or(|it| it[position].is_insecure());
+    if exposure.has_unknown_port && is_open(1) {
+        let why = "is not set, so `client_network` may lead beyond loopback without TLS; set the \
+                   address at which clients reach this node, tls() or trusted_network(true)";
+        return Err(StartError::setting("clients", why));
+    }
+    let Some(remote) = exposure.remote else {
         return Ok(());
     };
-    for (position, port) in ports.into_iter().enumerate() {
-        let layers = settings.security.as_ref();
+    for (position, port) in exposure.ports.into_iter().enumerate() {
         if let Some(address) = port
-            && layers.is_none_or(|it| it[position].is_insecure())
+            && is_open(position)
         {
             let cause = Cause::OpenPort {
                 is_for_peers: position == 0,
@@ -86,26 +94,4 @@ pub(crate) fn check_ports(settings: &Settings) -> Result<(), StartError> {
         }
     }
     Ok(())
-}
-
-/// Returns whether an address leads to this machine only.
-fn is_local(address: &str) -> bool {
-    is_path(address.trim()) || is_loopback(address)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::is_local;
-
-    #[test]
-    fn only_loopback_addresses_localhost_and_paths_are_local() {
-        let local = "127.0.0.1:1 127.9.8.7:0 [::1]:1 [::ffff:127.0.0.1]:1 LocalHost:1 /run/a:1";
-        let remote = "0.0.0.0:1 [::]:1 128.0.0.1:1 [fe80::1%lo]:1 a:1 localhost.example:1 \
-                      127.0.0.1.example:1 :1";
-        for (list, expected) in [(local, true), (remote, false)] {
-            for address in list.split(' ') {
-                assert_eq!(is_local(address), expected, "{address}");
-            }
-        }
-    }
 }
