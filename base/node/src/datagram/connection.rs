@@ -9,9 +9,9 @@ use bytes::Bytes;
 use synod_core::Instant;
 use synod_time::Backoff;
 
-use super::pace::KEEPALIVE;
 use super::planted::Planted;
 use super::receiver::Receiver;
+use super::rtt::KEEPALIVE;
 use super::sender::Sender;
 use super::wire::{Body, Header, Name, OVERHEAD};
 
@@ -79,7 +79,7 @@ impl Connection {
                 self.speaks = now;
                 // After a repeat, the offer may answer any of the requests.
                 if self.requests == 1 {
-                    self.sender.pace.measure(now.since(self.heard));
+                    self.sender.rtt.update(now.since(self.heard));
                 }
             }
             (Body::Reset, None) => self.failure = Some(ErrorKind::ConnectionRefused.into()),
@@ -87,12 +87,12 @@ impl Connection {
             (
                 Body::Stream {
                     stamp,
-                    report,
+                    ack,
                     segment,
                 },
                 Some(_),
             ) => {
-                self.sender.on_report(now, &report, self.room());
+                self.sender.on_ack_received(now, &ack, self.room());
                 self.receiver.on_datagram(now, stamp, segment, payload);
             }
             (Body::Open | Body::Offer | Body::Stream { .. }, _) => return false,
@@ -125,12 +125,12 @@ impl Connection {
             return;
         }
 
-        let (report, room) = (self.receiver.report(), self.room());
+        let (ack, room) = (self.receiver.ack(), self.room());
         let mut has_spoken = false;
         let mut speak = |stamp, segment, payload: &[u8]| {
             let body = Body::Stream {
                 stamp,
-                report,
+                ack,
                 segment,
             };
             send(&self.address, Header { body, ..open }.seal(payload));
@@ -142,14 +142,14 @@ impl Connection {
             });
         // A medium may lose only the long datagrams. Then segments are no signs of life.
         let is_heard = has_spoken && now < self.sender.waits_since() + KEEPALIVE;
-        let reports = !is_heard && now >= self.speaks.min(self.receiver.deadline());
-        if reports {
+        let sends_ack = !is_heard && now >= self.speaks.min(self.receiver.deadline());
+        if sends_ack {
             speak(self.sender.next_stamp(now), None, &[]);
         }
-        if reports || has_spoken {
-            self.receiver.on_reported(now);
+        if sends_ack || has_spoken {
+            self.receiver.on_ack_sent(now);
         }
-        if reports || is_heard {
+        if sends_ack || is_heard {
             self.speaks = now + KEEPALIVE;
         }
     }

@@ -13,19 +13,20 @@
 
 // Each module imports only from those listed before it.
 // - `planted` has the bugs for the tests, and `wire` the format of a datagram.
-// - `pace` estimates the round trip and the window, for `sender`. `receiver` is the other half.
+// - `rtt` has the timers and `congestion` the window, for `sender`. `receiver` is the other half.
 // - `connection` is one stream of bytes, and `endpoint` has all connections of one address.
 // - `network` puts an endpoint behind futures. `framed`, `greeting` and `links` make links of it.
 
+mod congestion;
 mod connection;
 mod endpoint;
 mod framed;
 mod greeting;
 mod links;
 mod network;
-mod pace;
 mod planted;
 mod receiver;
+mod rtt;
 mod sender;
 mod wire;
 

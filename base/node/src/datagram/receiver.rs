@@ -1,19 +1,19 @@
-//! The receiving half of a connection: it puts segments in order, and decides when to report.
+//! The receiving half of a connection: it puts segments in order, and decides when to acknowledge.
 
 use alloc::collections::BTreeMap;
 
 use bytes::{Buf as _, BytesMut};
 use synod_core::Instant;
 
-use super::pace::REPORT_DELAY;
 use super::planted::{Planted, planted};
-use super::wire::{FIRST_CREDIT, OVERHEAD, Report, SPAN};
+use super::rtt::MAX_ACK_DELAY;
+use super::wire::{Ack, FIRST_CREDIT, OVERHEAD, SPAN};
 
 /// The most bytes that have arrived and are not read.
 const BUFFER: u64 = 256 << 10;
 
-/// The bytes of datagrams after which a report no longer waits: half of the least window.
-const UNREPORTED: usize = 8 << 10;
+/// The bytes of datagrams after which an ack no longer waits: half of the least window.
+const UNACKED: usize = 8 << 10;
 
 pub(super) struct Receiver {
     /// The bytes that can be read.
@@ -23,16 +23,16 @@ pub(super) struct Receiver {
     /// The number of the first missing segment.
     next: u64,
     has_ended: bool,
-    /// The bytes of the stream that have arrived, that were read, and that the last report allowed.
+    /// The bytes of the stream that have arrived, that were read, and that the last ack allowed.
     arrived: u64,
     consumed: u64,
-    reported_credit: u64,
+    sent_credit: u64,
     echo: Instant,
-    /// The bytes of the datagrams with a segment since the last report.
-    unreported: usize,
-    /// The time at which a report is due.
+    /// The bytes of the datagrams with a segment since the last ack.
+    unacked: usize,
+    /// The time at which an ack is due.
     due: Instant,
-    /// How often a report is still repeated, because the sender waits for its credit.
+    /// How often an ack is still repeated, because the sender waits for its credit.
     repeats: u8,
     planted: Planted,
 }
@@ -46,9 +46,9 @@ impl Receiver {
             has_ended: false,
             arrived: 0,
             consumed: 0,
-            reported_credit: FIRST_CREDIT as u64,
+            sent_credit: FIRST_CREDIT as u64,
             echo: Instant::START,
-            unreported: 0,
+            unacked: 0,
             due: Instant::NEVER,
             repeats: 0,
             planted,
@@ -68,9 +68,9 @@ impl Receiver {
         };
         // The sender must learn of a gap, a repeat and the end at once.
         let is_usual = number == self.next && self.early.is_empty() && !payload.is_empty();
-        self.unreported = self.unreported.saturating_add(OVERHEAD + payload.len());
-        if is_usual && self.unreported < UNREPORTED {
-            self.due = self.due.min(now + REPORT_DELAY);
+        self.unacked = self.unacked.saturating_add(OVERHEAD + payload.len());
+        if is_usual && self.unacked < UNACKED {
+            self.due = self.due.min(now + MAX_ACK_DELAY);
         } else {
             self.hurry();
         }
@@ -110,12 +110,12 @@ impl Receiver {
     pub(super) fn consume(&mut self, len: usize) {
         self.ready.advance(len);
         self.consumed += len as u64;
-        if self.credit() - self.reported_credit >= self.buffer() / 4 {
+        if self.credit() - self.sent_credit >= self.buffer() / 4 {
             self.hurry();
         }
     }
 
-    /// Makes a report due at once.
+    /// Makes an ack due at once.
     pub(super) const fn hurry(&mut self) {
         self.due = Instant::START;
     }
@@ -124,30 +124,30 @@ impl Receiver {
         self.due
     }
 
-    pub(super) fn report(&self) -> Report {
+    pub(super) fn ack(&self) -> Ack {
         let bit = |number: &u64| 1 << (number - self.next);
-        Report {
+        Ack {
             echo: self.echo,
-            is_prompt: self.unreported > 0,
+            is_prompt: self.unacked > 0,
             next: self.next,
             early: self.early.keys().map(bit).fold(0, |all, it: u128| all | it),
             credit: self.credit(),
         }
     }
 
-    /// Notes that the [`report`](Self::report) was sent.
-    pub(super) fn on_reported(&mut self, now: Instant) {
-        let is_awaited = self.arrived == self.reported_credit && self.arrived < self.credit();
+    /// Notes that the [`ack`](Self::ack) was sent.
+    pub(super) fn on_ack_sent(&mut self, now: Instant) {
+        let is_awaited = self.arrived == self.sent_credit && self.arrived < self.credit();
         self.repeats = if is_awaited {
             2
         } else {
             self.repeats.saturating_sub(1)
         };
-        self.reported_credit = self.credit();
-        self.unreported = 0;
+        self.sent_credit = self.credit();
+        self.unacked = 0;
         self.due = match self.repeats {
             0 => Instant::NEVER,
-            _ => now + REPORT_DELAY,
+            _ => now + MAX_ACK_DELAY,
         };
     }
 

@@ -7,15 +7,21 @@ use core::time::Duration;
 use bytes::{Buf as _, BytesMut};
 use synod_core::Instant;
 
-use super::pace::Pace;
+use super::congestion::NewReno;
 use super::planted::{Planted, planted};
-use super::wire::{FIRST_CREDIT, OVERHEAD, Report, SPAN};
+use super::rtt::RttEstimator;
+use super::wire::{Ack, FIRST_CREDIT, OVERHEAD, SPAN};
 
 /// The most bytes that are written and not acknowledged.
 const BUFFER: usize = 256 << 10;
 
+/// The probe time-outs in a row that show persistent congestion. RFC 9002 §7.6.1 takes the time of
+/// as many.
+const PERSISTENT_CONGESTION_THRESHOLD: u32 = 3;
+
 pub(super) struct Sender {
-    pub(super) pace: Pace,
+    pub(super) rtt: RttEstimator,
+    congestion: NewReno,
     /// The bytes of the segments in `sent`, and then `unsent` further ones.
     held: BytesMut,
     unsent: usize,
@@ -31,7 +37,7 @@ pub(super) struct Sender {
     stamp: Instant,
     echo: Instant,
     /// The probes since a segment has arrived, and the time of the last one.
-    probes: u32,
+    pto_count: u32,
     probed: Instant,
     /// The time at which the first segment became the first.
     advanced: Instant,
@@ -64,13 +70,14 @@ impl Sent {
 enum Fate {
     InFlight,
     Lost,
-    Arrived,
+    Acked,
 }
 
 impl Sender {
     pub(super) fn new(planted: Planted) -> Self {
         Self {
-            pace: Pace::new(),
+            rtt: RttEstimator::new(),
+            congestion: NewReno::new(),
             held: BytesMut::new(),
             unsent: 0,
             end: End::Open,
@@ -80,7 +87,7 @@ impl Sender {
             credit: FIRST_CREDIT as u64,
             stamp: Instant::START,
             echo: Instant::START,
-            probes: 0,
+            pto_count: 0,
             probed: Instant::START,
             advanced: Instant::START,
             planted,
@@ -95,7 +102,7 @@ impl Sender {
         len
     }
 
-    /// Returns whether a write would take many bytes. A writer is not woken for each report.
+    /// Returns whether a write would take many bytes. A writer is not woken for each ack.
     pub(super) fn has_room(&self) -> bool {
         self.is_open() && self.held.len() <= BUFFER / 4 * 3
     }
@@ -131,27 +138,29 @@ impl Sender {
         self.stamp
     }
 
-    pub(super) fn on_report(&mut self, now: Instant, report: &Report, room: usize) {
-        self.credit = self.credit.max(report.credit);
-        if self.echo < report.echo && report.echo <= self.stamp {
-            self.echo = report.echo;
-            if report.is_prompt {
-                self.pace.measure(now.since(report.echo));
+    pub(super) fn on_ack_received(&mut self, now: Instant, ack: &Ack, room: usize) {
+        self.credit = self.credit.max(ack.credit);
+        // Only the first ack of the latest stamp is a sample of the RTT (RFC 9002 §5.1).
+        if self.echo < ack.echo && ack.echo <= self.stamp {
+            self.echo = ack.echo;
+            if ack.is_prompt {
+                self.rtt.update(now.since(ack.echo));
             }
         }
 
         let in_flight = self.in_flight();
-        let mut arrived = 0;
+        let mut newly_acked = 0;
         for (number, sent) in (self.first..).zip(&mut self.sent) {
-            let is_early = |bit| bit < SPAN as u64 && report.early >> bit & 1 == 1;
-            let has_arrived = number.checked_sub(report.next).is_none_or(is_early);
-            if has_arrived && mem::replace(&mut sent.fate, Fate::Arrived) != Fate::Arrived {
-                arrived += sent.cost();
-                self.probes = 0;
+            let is_early = |bit| bit < SPAN as u64 && ack.early >> bit & 1 == 1;
+            let is_acked = number.checked_sub(ack.next).is_none_or(is_early);
+            if is_acked && mem::replace(&mut sent.fate, Fate::Acked) != Fate::Acked {
+                newly_acked += sent.cost();
+                self.pto_count = 0;
             }
         }
-        self.pace.widen(arrived, in_flight, OVERHEAD + room);
-        while let Some(sent) = self.sent.front().filter(|it| it.fate == Fate::Arrived) {
+        self.congestion
+            .on_ack(newly_acked, in_flight, OVERHEAD + room);
+        while let Some(sent) = self.sent.front().filter(|it| it.fate == Fate::Acked) {
             self.held.advance(sent.len);
             self.sent.pop_front();
             self.first += 1;
@@ -169,27 +178,27 @@ impl Sender {
     ) {
         let is_due = now >= self.deadline();
         if is_due {
-            self.mark_lost(now);
+            self.detect_lost_segments(now);
         }
-        // A probe is a single segment. The report on it shows which others are lost.
+        // A probe is a single segment. Its ack shows which others are lost (RFC 9002 §6.2.4).
         let mut probes = is_due && now >= self.deadline();
         if probes {
-            self.probes += u32::from(!planted!(self.planted, SkipBackoff));
+            self.pto_count += u32::from(!planted!(self.planted, SkipBackoff));
             self.probed = now;
-            if self.probes > 2 {
-                self.pace.collapse();
+            if self.pto_count >= PERSISTENT_CONGESTION_THRESHOLD {
+                self.congestion.on_persistent_congestion();
             }
         }
 
         let mut in_flight = self.in_flight();
         let mut start = 0;
         for at in 0..SPAN {
-            let has_room = in_flight < self.pace.window();
+            let has_room = in_flight < self.congestion.window();
             if at == self.sent.len() && !(has_room && self.cut(now, room)) {
                 break;
             }
             let Sent { fate, len, .. } = self.sent[at];
-            let is_probe = fate != Fate::Arrived && mem::take(&mut probes);
+            let is_probe = fate != Fate::Acked && mem::take(&mut probes);
             if is_probe || (fate == Fate::Lost && has_room) {
                 let stamp = self.next_stamp(now);
                 let sent = &mut self.sent[at];
@@ -207,17 +216,19 @@ impl Sender {
         let in_flight = self.sent.iter().filter(|it| it.fate == Fate::InFlight);
         match in_flight.map(|it| it.stamp).min() {
             None => Instant::NEVER,
-            Some(oldest) if oldest <= self.echo => oldest + self.pace.loss_delay(),
-            Some(oldest) => oldest.max(self.probed) + self.pace.probe_delay(self.probes),
+            Some(oldest) if oldest <= self.echo => oldest + self.rtt.loss_delay(),
+            Some(oldest) => oldest.max(self.probed) + self.rtt.pto(self.pto_count),
         }
     }
 
-    fn mark_lost(&mut self, now: Instant) {
-        let delay = self.pace.loss_delay();
+    /// Applies the time threshold of RFC 9002 §6.1.2. The packet threshold of §6.1.1 is left out,
+    /// because it would take most reordering for loss.
+    fn detect_lost_segments(&mut self, now: Instant) {
+        let delay = self.rtt.loss_delay();
         for sent in &mut self.sent {
             if sent.fate == Fate::InFlight && sent.stamp <= self.echo && sent.stamp + delay <= now {
                 sent.fate = Fate::Lost;
-                self.pace.shrink(sent.stamp, self.stamp);
+                self.congestion.on_congestion_event(sent.stamp, self.stamp);
             }
         }
     }

@@ -17,7 +17,7 @@ pub(super) const OVERHEAD: usize = HEADER + 4;
 /// The least limit on the length of a datagram.
 pub(super) const SHORTEST: u16 = 128;
 
-/// The most segments from the first missing one on, which is what a [`Report`] can describe.
+/// The most segments from the first missing one on, which is what an [`Ack`] can describe.
 pub(super) const SPAN: usize = u128::BITS as usize;
 
 /// The bytes that a sender may send before it has a credit.
@@ -53,18 +53,18 @@ pub(super) enum Body {
     Stream {
         /// The time of the sender. No two datagrams of a connection have the same.
         stamp: Instant,
-        report: Report,
+        ack: Ack,
         /// The number of the part of the stream that the payload is. An empty part is the end.
         segment: Option<u64>,
     },
 }
 
-/// What one end has received.
+/// An acknowledgement: what one end has received.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct Report {
+pub(super) struct Ack {
     /// The latest stamp.
     pub(super) echo: Instant,
-    /// Whether that stamp has just arrived, so that the report measures a round trip.
+    /// Whether that stamp has just arrived, so that the ack measures a round trip.
     pub(super) is_prompt: bool,
     /// The number of the first missing segment.
     pub(super) next: u64,
@@ -76,12 +76,12 @@ pub(super) struct Report {
 
 synod_core::codec! {
     struct Name { serial, tag };
-    struct Report { echo as instant, is_prompt, next, early as Bits, credit };
+    struct Ack { echo as instant, is_prompt, next, early as Bits, credit };
     enum Body: "datagram" {
         1 => Open,
         2 => Offer,
         3 => Reset,
-        4 => Stream { stamp as instant, report, segment as trailing },
+        4 => Stream { stamp as instant, ack, segment as trailing },
     };
     struct Header: "datagram", version VERSION { longest, from, to, body },
         require |it| it.longest >= SHORTEST => "its limit on datagrams is too low";
@@ -135,7 +135,7 @@ mod tests {
         longest: 1200,
         body: Body::Stream {
             stamp: Instant::from_nanos(5),
-            report: Report {
+            ack: Ack {
                 echo: Instant::from_nanos(6),
                 is_prompt: true,
                 next: 7,

@@ -140,7 +140,7 @@ fn a_node_that_does_not_read_holds_up_the_sender_and_keeps_its_link() {
 }
 
 #[test]
-fn an_idle_link_costs_two_datagrams_a_second_and_an_answer_carries_the_report() {
+fn an_idle_link_costs_two_datagrams_a_second_and_an_answer_carries_the_ack() {
     linked(None, |world| {
         world.run(10_000).unwrap();
         assert_eq!(sent(world), 20);

@@ -36,8 +36,8 @@ struct Air {
     /// A longer datagram is always lost.
     max_bytes: usize,
     delay: Duration,
-    /// The number of datagrams that were too short for a segment, which are mostly reports.
-    reports: u64,
+    /// The number of datagrams that were too short for a segment, which are mostly acks.
+    acks: u64,
 }
 
 impl Medium {
@@ -50,7 +50,7 @@ impl Medium {
             loss,
             max_bytes: 1200,
             delay: Duration::from_millis(5),
-            reports: 0,
+            acks: 0,
         })))
     }
 
@@ -60,7 +60,7 @@ impl Medium {
         let send = move |to: &str, bytes: Bytes| {
             let Some(air) = medium.upgrade() else { return };
             let mut air = air.lock().unwrap();
-            air.reports += u64::from(bytes.len() < 97);
+            air.acks += u64::from(bytes.len() < 97);
             let is_lost = air.rng.below(100) < air.loss || bytes.len() > air.max_bytes;
             let receiver = air.networks.get(to).filter(|_| !is_lost).cloned();
             let (from, arrival) = (from.clone(), sleep(air.delay));
@@ -147,7 +147,7 @@ async fn most_commands_commit_when_a_tenth_is_lost() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_messages_of_commands_carry_the_reports() {
+async fn the_messages_of_commands_carry_the_acks() {
     for protocol in [Protocol::Raft, Protocol::MultiPaxos, Protocol::Zab] {
         let (cluster, medium) = (MemoryCluster::new(3), Medium::new(0));
         let (servers, client) = found(&cluster, &medium, protocol).await;
@@ -157,13 +157,13 @@ async fn the_messages_of_commands_carry_the_reports() {
                 for _ in 0..50 {
                     client.submit("n".repeat(len)).await.unwrap();
                 }
-                std::mem::take(&mut medium.0.lock().unwrap().reports)
+                std::mem::take(&mut medium.0.lock().unwrap().acks)
             };
             // The credit grows with the first bytes of a stream.
             send().await;
-            let reports = send().await;
-            // A report of each follower on each command would make 100.
-            assert!(reports < 75, "{protocol:?}, {len} bytes: {reports}");
+            let acks = send().await;
+            // An ack of each follower on each command would make 100.
+            assert!(acks < 75, "{protocol:?}, {len} bytes: {acks}");
         }
         stop_all(&servers).await;
     }
