@@ -9,10 +9,13 @@ pub(crate) struct Sqlite(pub(crate) rusqlite::Connection);
 pub(crate) fn open(directory: &Path) -> Result<Sqlite> {
     let db = rusqlite::Connection::open(directory.join("log.db"))?;
     // In the mode WAL, SQLite silently undoes all transactions from a damaged one on.
+    // The lock keeps out other readers, because a write that waits for one would fail.
     db.execute_batch(
-        "PRAGMA journal_mode = TRUNCATE;
+        "PRAGMA locking_mode = EXCLUSIVE; PRAGMA journal_mode = TRUNCATE;
          PRAGMA synchronous = FULL; PRAGMA fullfsync = ON;
-         CREATE TABLE IF NOT EXISTS log (key BLOB PRIMARY KEY, value BLOB)",
+         BEGIN EXCLUSIVE;
+         CREATE TABLE IF NOT EXISTS log (key BLOB PRIMARY KEY, value BLOB);
+         COMMIT",
     )?;
     Ok(Sqlite(db))
 }

@@ -14,6 +14,10 @@ pub(super) struct NewReno {
     ssthresh: usize,
     /// The last stamp before the window shrank. The losses up to it count as one.
     recovery_start_time: Instant,
+    /// The window and the threshold before they shrank, and the losses since then that have not
+    /// proved spurious.
+    prior: (usize, usize),
+    losses: usize,
 }
 
 impl NewReno {
@@ -22,6 +26,8 @@ impl NewReno {
             window: MINIMUM_WINDOW,
             ssthresh: usize::MAX,
             recovery_start_time: Instant::START,
+            prior: (MINIMUM_WINDOW, usize::MAX),
+            losses: 0,
         }
     }
 
@@ -44,13 +50,37 @@ impl NewReno {
         };
     }
 
+    /// Returns the name of the latest recovery period.
+    pub(super) const fn recovery_start_time(&self) -> Instant {
+        self.recovery_start_time
+    }
+
     /// Shrinks the window for the loss of the segment that was `sent` at this stamp, once in a
-    /// recovery period (RFC 9002 §7.3.2). The factor is that of CUBIC (RFC 9438 §4.6).
-    pub(super) fn on_congestion_event(&mut self, sent: Instant, last_stamp: Instant) {
-        if sent > self.recovery_start_time {
+    /// recovery period (RFC 9002 §7.3.2). The factor is that of CUBIC (RFC 9438 §4.6). Returns
+    /// whether a period begins.
+    pub(super) fn on_congestion_event(&mut self, sent: Instant, last_stamp: Instant) -> bool {
+        let begins = sent > self.recovery_start_time;
+        if begins {
+            self.prior = (self.window, self.ssthresh);
+            self.losses = 0;
             self.window = (self.window / 10 * 7).max(MINIMUM_WINDOW);
             self.ssthresh = self.window;
             self.recovery_start_time = last_stamp;
+        }
+        self.losses += 1;
+        begins
+    }
+
+    /// Takes back a loss of this recovery `period`. The window returns once all of them have proved
+    /// spurious (RFC 9438 §4.9).
+    pub(super) fn on_spurious_loss(&mut self, period: Instant) {
+        if period != self.recovery_start_time {
+            return;
+        }
+        self.losses -= 1;
+        if self.losses == 0 {
+            self.window = self.window.max(self.prior.0);
+            self.ssthresh = self.prior.1;
         }
     }
 

@@ -158,13 +158,12 @@ impl Connection {
         if now >= self.heard + SILENCE {
             return Some(format!("no datagram has arrived for {SILENCE:?}{}", hint()));
         }
-        (now >= self.sender.waits_since() + STALL).then(|| {
-            format!(
-                "the peer answers, but a datagram has not reached it in {STALL:?}; check that the \
-                 medium and the buffer of the receiver take {} bytes",
-                self.longest
-            )
-        })
+        (now >= self.sender.waits_since() + STALL).then(|| stall(self.longest))
+    }
+
+    /// Returns the limit of this connection, if its path seems to lose datagrams of that length.
+    pub(super) fn black_hole(&self) -> Option<u16> {
+        self.sender.has_black_hole().then_some(self.longest)
     }
 
     /// Returns whether a read or a write may have made a datagram due.
@@ -266,4 +265,12 @@ impl Connection {
     fn room(&self) -> usize {
         usize::from(self.longest) - OVERHEAD
     }
+}
+
+/// Returns the words for a segment that does not arrive, under the limit `longest`.
+pub(super) fn stall(longest: u16) -> String {
+    format!(
+        "the peer answers, but a datagram does not reach it; check that the medium and the buffer \
+         of the receiver take {longest} bytes"
+    )
 }

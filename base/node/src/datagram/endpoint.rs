@@ -39,12 +39,19 @@ const ANSWERS: usize = 1024;
 const LINGER: Duration = Duration::from_secs(2);
 const LINGERING: usize = 256;
 
+/// How long the connections to an address keep a lower limit after a black hole (RFC 8899 §5.1.1),
+/// and the most such addresses.
+const PMTU_RAISE_TIMER: Duration = Duration::from_mins(10);
+const NARROW_PATHS: usize = 1024;
+
 /// The serial number of a connection at this end.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Id(u64);
 
 pub(super) struct Endpoint {
     longest: u16,
+    /// The lower limits for addresses whose paths have lost longer datagrams, and when they end.
+    narrow_paths: BTreeMap<Arc<str>, (u16, Instant)>,
     secret: u64,
     /// The last serial number. That of an offer is at least its time in nanoseconds.
     serial: u64,
@@ -102,6 +109,7 @@ impl Endpoint {
         );
         Self {
             longest: max_bytes.min(LONGEST) as u16,
+            narrow_paths: BTreeMap::new(),
             secret,
             serial: 0,
             used: BTreeSet::new(),
@@ -197,6 +205,10 @@ impl Endpoint {
         if self.connections.len() >= CONNECTIONS {
             return None;
         }
+        // With that bug, an offer of an earlier start holds, and its number must not be drawn again.
+        if planted!(self.planted, ReuseSecret) {
+            self.serial = self.serial.max(first.to.serial);
+        }
         self.strays.request = None;
         self.used.insert(first.to.serial);
         if self.used.len() > USED {
@@ -214,8 +226,12 @@ impl Endpoint {
     }
 
     fn insert(&mut self, now: Instant, address: Arc<str>, own: Name, peer: Option<Name>) -> Id {
+        let longest = match self.narrow_paths.get(&address) {
+            Some(&(longest, until)) if now < until => longest,
+            _ => self.longest,
+        };
         let slot = Slot {
-            connection: Connection::new(now, address, own, peer, self.longest, self.planted),
+            connection: Connection::new(now, address, own, peer, longest, self.planted),
             alarm: Instant::NEVER,
         };
         let id = Id(own.serial);
@@ -244,6 +260,7 @@ impl Endpoint {
 
     /// Gives up a connection, which still delivers what was written if that is quick.
     pub(super) fn release(&mut self, now: Instant, id: Id) {
+        self.note_black_hole(now, id);
         if self.get(id).reset().is_none() {
             return self.abort(id);
         }
@@ -252,6 +269,21 @@ impl Endpoint {
             && let Some((oldest, _)) = self.lingering.pop_first()
         {
             self.abort(oldest);
+        }
+    }
+
+    /// Halves the limit for the next connections on the path of this one, if it has a black hole. This
+    /// one cannot use that limit, because its segments are numbered.
+    pub(super) fn note_black_hole(&mut self, now: Instant, id: Id) {
+        let connection = self.peek(id);
+        let Some(longest) = connection.black_hole() else {
+            return;
+        };
+        let address = Arc::clone(&connection.address);
+        self.narrow_paths.retain(|_, (_, until)| now < *until);
+        if self.narrow_paths.len() < NARROW_PATHS {
+            let limit = ((longest / 2).max(SHORTEST), now + PMTU_RAISE_TIMER);
+            self.narrow_paths.insert(address, limit);
         }
     }
 

@@ -334,6 +334,7 @@ impl Links {
 
     fn end(&mut self, peer: NodeId) {
         if let Some(link) = self.links.remove(&peer) {
+            self.endpoint.note_black_hole(self.now, link.stream.id);
             self.endpoint.abort(link.stream.id);
             self.changes.push((peer, Link::Down));
         }

@@ -22,7 +22,7 @@ use futures::io::{AsyncRead, AsyncWrite};
 use synod_core::{Clock, Instant, NodeId};
 use synod_time::{lockstep, timeout_at};
 
-use super::connection::Connection;
+use super::connection::{Connection, stall};
 use super::endpoint::{Endpoint, Id};
 use crate::stream::{BoxStream, Incoming, Network, Tunnel};
 use crate::sync::{Wakers, lock, store_waker, yield_now};
@@ -83,7 +83,7 @@ impl MessageNetwork {
     /// it: it ends only when all streams and clones are dropped, also the clone that delivers.
     ///
     /// - `address` is where this end receives. If it is `IP:PORT`, the network resolves host names
-    ///   on a thread, and `send` gets only addresses of that form.
+    ///   on a thread, and `send` gets only addresses of that form and of that family.
     /// - `max_bytes` is the length of the longest datagram that the medium carries: 1,200 is safe
     ///   for UDP. Two ends use the smaller of their limits.
     /// - `send` sends a datagram to an address. It must not wait for the peer, so it drops the
@@ -162,7 +162,14 @@ impl Network for MessageNetwork {
                  `MessageNetwork::new` returns",
             ));
         }
-        let connect = |state: &mut State, now| state.endpoint.connect(now, address);
+        // On a socket of IPv6, macOS and Windows take only the mapped form (RFC 3493 §3.7).
+        let address = match (self.address.parse(), address.parse()) {
+            (Ok(SocketAddr::V6(_)), Ok(SocketAddr::V4(peer))) => {
+                SocketAddr::from((peer.ip().to_ipv6_mapped(), peer.port())).to_string()
+            }
+            _ => address.to_owned(),
+        };
+        let connect = |state: &mut State, now| state.endpoint.connect(now, &address);
         let stream = self.stream(self.shared.change(connect));
         poll_fn(|cx| stream.poll(cx, |it| &mut it.writer, |it| it.poll_open())).await?;
         Ok(stream)
@@ -329,10 +336,16 @@ impl AsyncWrite for Stream {
     }
 
     /// Does not wait for the peer, because a listener closes refused streams between two accepts.
+    /// Fails if the path seems to lose the written bytes for their length.
     fn poll_close(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let close = |state: &mut State, _| state.endpoint.get(self.id).close();
-        self.shared.change(close);
-        Poll::Ready(Ok(()))
+        self.shared.change(|state, _| {
+            let connection = state.endpoint.get(self.id);
+            connection.close();
+            Poll::Ready(match connection.black_hole() {
+                Some(longest) => Err(io::Error::new(io::ErrorKind::TimedOut, stall(longest))),
+                None => Ok(()),
+            })
+        })
     }
 }
 

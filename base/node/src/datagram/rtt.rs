@@ -23,6 +23,9 @@ pub(super) struct RttEstimator {
     /// The moving average of the samples, and their mean deviation from it.
     smoothed: Duration,
     var: Duration,
+    /// The longest time by which a segment has recently been later than the estimate, and was taken
+    /// for lost.
+    reordering: Duration,
 }
 
 impl RttEstimator {
@@ -31,6 +34,7 @@ impl RttEstimator {
             latest: None,
             smoothed: INITIAL_RTT,
             var: INITIAL_RTT / 2,
+            reordering: Duration::ZERO,
         }
     }
 
@@ -45,10 +49,25 @@ impl RttEstimator {
         self.smoothed = (self.smoothed * 7 + rtt) / 8;
     }
 
-    /// Returns the age at which a segment is lost if a later datagram has arrived (RFC 8985 §6.2).
+    /// Returns the age at which a segment is lost if a later datagram has arrived (RFC 9002 §6.1.2).
     pub(super) fn loss_delay(&self) -> Duration {
-        let reordering_window = self.var.max(self.smoothed / 8).max(GRANULARITY);
-        self.latest.unwrap_or(self.smoothed) + reordering_window
+        let least = self.var.max(self.smoothed / 8).max(GRANULARITY);
+        // The samples are those of the datagrams that overtake, so the bound is twice that of
+        // RFC 8985 §6.2.
+        let reordering_window = least.max(self.reordering.min(self.smoothed * 2));
+        self.latest.unwrap_or(self.smoothed).max(self.smoothed) + reordering_window
+    }
+
+    /// Widens the reordering window, because a segment that was taken for lost has arrived at this
+    /// `age` (RFC 8985 §6.2, step 4).
+    pub(super) fn on_spurious_loss(&mut self, age: Duration) {
+        let late = age.saturating_sub(self.smoothed);
+        self.reordering = self.reordering.max(late + late / 4);
+    }
+
+    /// Narrows that window again, to half of it in eleven recovery periods.
+    pub(super) fn on_recovery(&mut self) {
+        self.reordering -= self.reordering / 16;
     }
 
     /// Returns the probe time-out (PTO): how long the sender waits for an ack after `pto_count`

@@ -9,8 +9,8 @@ use synod_core::Instant;
 
 use super::congestion::NewReno;
 use super::planted::{Planted, planted};
-use super::rtt::RttEstimator;
-use super::wire::{Ack, FIRST_CREDIT, OVERHEAD, SPAN};
+use super::rtt::{KEEPALIVE, RttEstimator};
+use super::wire::{Ack, FIRST_CREDIT, OVERHEAD, SHORTEST, SPAN};
 
 /// The most bytes that are written and not acknowledged.
 const BUFFER: usize = 256 << 10;
@@ -57,6 +57,15 @@ struct Sent {
     /// The stamp of its last datagram.
     stamp: Instant,
     fate: Fate,
+    /// The last time that it was taken for lost.
+    loss: Option<Loss>,
+}
+
+#[derive(Clone, Copy)]
+struct Loss {
+    /// The stamp of the datagram, and the recovery period that has counted it.
+    stamp: Instant,
+    period: Instant,
 }
 
 impl Sent {
@@ -132,6 +141,13 @@ impl Sender {
         self.sent.front().map_or(Instant::NEVER, |_| self.advanced)
     }
 
+    /// Returns whether the path seems to lose only long datagrams (RFC 8899 §4.3): the first segment
+    /// is one, and a datagram that was sent long after it has arrived.
+    pub(super) fn has_black_hole(&self) -> bool {
+        let is_long = |first: &Sent| first.cost() > SHORTEST.into();
+        self.sent.front().is_some_and(is_long) && self.echo >= self.advanced + KEEPALIVE
+    }
+
     /// Returns the stamp for a datagram.
     pub(super) fn next_stamp(&mut self, now: Instant) -> Instant {
         self.stamp = now.max(self.stamp + Duration::from_nanos(1));
@@ -153,10 +169,19 @@ impl Sender {
         for (number, sent) in (self.first..).zip(&mut self.sent) {
             let is_early = |bit| bit < SPAN as u64 && ack.early >> bit & 1 == 1;
             let is_acked = number.checked_sub(ack.next).is_none_or(is_early);
-            if is_acked && mem::replace(&mut sent.fate, Fate::Acked) != Fate::Acked {
-                newly_acked += sent.cost();
-                self.pto_count = 0;
+            if !is_acked || sent.fate == Fate::Acked {
+                continue;
             }
+            // If no repeat has arrived, the datagram was only late (RFC 3522).
+            if let Some(loss) = sent.loss
+                && (sent.fate == Fate::Lost || ack.echo < sent.stamp)
+            {
+                self.rtt.on_spurious_loss(now.since(loss.stamp));
+                self.congestion.on_spurious_loss(loss.period);
+            }
+            sent.fate = Fate::Acked;
+            newly_acked += sent.cost();
+            self.pto_count = 0;
         }
         self.congestion
             .on_ack(newly_acked, in_flight, OVERHEAD + room);
@@ -228,7 +253,13 @@ impl Sender {
         for sent in &mut self.sent {
             if sent.fate == Fate::InFlight && sent.stamp <= self.echo && sent.stamp + delay <= now {
                 sent.fate = Fate::Lost;
-                self.congestion.on_congestion_event(sent.stamp, self.stamp);
+                if self.congestion.on_congestion_event(sent.stamp, self.stamp) {
+                    self.rtt.on_recovery();
+                }
+                sent.loss = Some(Loss {
+                    stamp: sent.stamp,
+                    period: self.congestion.recovery_start_time(),
+                });
             }
         }
     }
@@ -252,6 +283,7 @@ impl Sender {
             len,
             stamp: now,
             fate: Fate::Lost,
+            loss: None,
         });
         true
     }

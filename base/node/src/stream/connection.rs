@@ -11,9 +11,9 @@ use core::time::Duration;
 use std::io::{self, IoSlice};
 
 use bytes::Bytes;
-use futures::FutureExt;
 use futures::future::BoxFuture;
 use futures::io::{AsyncRead, AsyncWrite};
+use futures::{AsyncWriteExt as _, FutureExt};
 use synod_core::codec::need;
 use synod_core::{Decode, DecodeError, Instant, frame};
 
@@ -108,8 +108,15 @@ impl Connection {
                 let shared = Arc::clone(&self.guard.shared);
                 shared.close_gracefully(self.stream).await;
             }
-            Err(why) => {
+            Err(mut why) => {
                 self.guard.count(&why);
+                // The stream may know why this node or its peer has heard nothing.
+                if matches!(why, LinkEnd::Silent(_) | LinkEnd::Closed)
+                    && let Some(Err(error)) = self.stream.close().now_or_never()
+                    && error.kind() == io::ErrorKind::TimedOut
+                {
+                    why = error.into();
+                }
                 self.guard.why = why;
             }
         }

@@ -9,7 +9,7 @@ use synod_core::{ClusterId, Instant, NodeId};
 use synod_node::datagram::{Links, PlantedBug};
 use synod_node::stream::InsecurePlaintext;
 
-use crate::datagram_world::{Checked, World, forge, simulate};
+use crate::datagram_world::{Checked, Medium, World, forge, simulate};
 
 const SEEDS: u64 = 150;
 
@@ -121,6 +121,41 @@ fn a_sender_fills_a_narrow_wire_and_does_not_flood_it() {
         let sent = sent(world);
         assert!(sent < 1100, "{sent}");
     });
+}
+
+/// Returns the kB that a link carries in a second, from the second to the sixth second.
+fn throughput(medium: Medium) -> u64 {
+    const MESSAGE: u64 = 20_000;
+    let mut rng = Rng::new(1);
+    let mut choose = |bound| rng.below(bound);
+    let mut world = World::new(&mut choose, [1200; 2], None);
+    world.medium = medium;
+    world.run(2000).unwrap();
+    let (mut queued, mut early) = (0, 0);
+    for step in 0..600 {
+        while queued < world.nodes[1].received + 40 {
+            world.send(0, Some(MESSAGE as usize));
+            queued += 1;
+        }
+        if step == 200 {
+            early = world.nodes[1].received;
+        }
+        world.run(10).unwrap();
+        world.history.clear();
+    }
+    (world.nodes[1].received - early) * MESSAGE / 4000
+}
+
+#[test]
+fn datagrams_that_are_only_reordered_are_not_taken_for_lost() {
+    let distant = |jitter| Medium {
+        distance: 35,
+        jitter,
+        ..Medium::default()
+    };
+    let [orderly, reordered] = [0, 10].map(|jitter| throughput(distant(jitter)));
+    assert!(orderly >= 1700, "{orderly} kB/s");
+    assert!(reordered >= orderly * 8 / 10, "{reordered} kB/s");
 }
 
 #[test]

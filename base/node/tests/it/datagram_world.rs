@@ -21,7 +21,9 @@ pub(crate) struct Medium {
     pub(crate) loss: u64,
     pub(crate) repeats: u64,
     pub(crate) damage: u64,
-    /// The most that a datagram takes beyond 5 ms.
+    /// The time that each datagram takes beyond 5 ms.
+    pub(crate) distance: u64,
+    /// The most that a datagram takes beyond that.
     pub(crate) jitter: u64,
     /// The chance that a datagram takes up to 8 s.
     pub(crate) stragglers: u64,
@@ -240,7 +242,7 @@ impl<'a> World<'a> {
             }
             let is_late = self.chance(medium.stragglers);
             let delay = 5 + self.below(if is_late { 8000 } else { medium.jitter + 1 });
-            self.post(to, queued + millis(delay), bytes);
+            self.post(to, queued + millis(medium.distance + delay), bytes);
         }
     }
 
@@ -348,7 +350,7 @@ pub(crate) fn simulate(
         damage: choose(2) * 3,
         jitter: [0, 4, 40][choose(3) as usize],
         stragglers: choose(2) * 5,
-        wire_time: 0,
+        ..Medium::default()
     };
     let is_calm = choose(2) == 0;
     let mut world = World::new(choose, max_bytes, bug);

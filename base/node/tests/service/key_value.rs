@@ -43,6 +43,7 @@ pub(crate) fn tests() -> Vec<Trial> {
         obsolete_rows_are_deleted_in_portions,
         portions_of_unequal_entries_are_bounded,
         the_room_within_the_files_of_sqlite_counts_as_free,
+        another_reader_of_sqlite_fails_no_write,
     ]
 }
 
@@ -469,5 +470,19 @@ fn the_room_within_the_files_of_sqlite_counts_as_free() {
         fs::write(&other, vec![1; len]).unwrap();
         write(&log, [compact(12)]);
         assert_eq!(used_mib(&log), 2);
+    }
+}
+
+fn another_reader_of_sqlite_fails_no_write() {
+    let directory = tempdir().unwrap();
+    // The second start writes nothing before the reader comes.
+    for index in 1..=2 {
+        let log = KeyValueStorage::open(&directory, sqlite::open).unwrap();
+        block_on(log.restore()).unwrap();
+        let reader = rusqlite::Connection::open(directory.path().join("log.db")).unwrap();
+        reader.busy_timeout(Duration::ZERO).unwrap();
+        let read = reader.execute_batch("BEGIN; SELECT * FROM log WHERE key IS NULL");
+        write(&log, [put(index, 1)]);
+        assert_eq!(read.unwrap_err().to_string(), "database is locked");
     }
 }

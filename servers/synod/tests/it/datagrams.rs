@@ -204,6 +204,78 @@ async fn a_limit_that_is_too_high_and_dropped_timers_are_named() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_cluster_names_a_path_that_loses_long_datagrams_and_serves_on_it() {
+    for (protocol, delay) in [
+        (Protocol::Raft, 1),
+        (Protocol::MultiPaxos, 5),
+        (Protocol::Zab, 40),
+    ] {
+        let (cluster, medium) = (MemoryCluster::new(3), Medium::new(0));
+        medium.0.lock().unwrap().max_bytes = 1099;
+        medium.0.lock().unwrap().delay = Duration::from_millis(delay);
+        let log = Arc::new(Mutex::new(String::new()));
+        let servers = join_all([1, 2, 3].map(|k| {
+            let node = cluster.node(k).protocol(protocol).trusted_network(true);
+            let log = Arc::clone(&log);
+            let node = node.on_log(move |line| *log.lock().unwrap() += &format!("{line}\n"));
+            serve(node.peer_network(medium.bind(&cluster.address(k))))
+        }));
+        let servers = soon(servers).await;
+        all_founded(&servers).await;
+
+        let written = patient(&servers[0]).submit("n".repeat(5000)).await;
+        let log = log.lock().unwrap().clone();
+        assert!(log.contains("take 1200 bytes"), "{protocol:?}: {log}");
+        assert_eq!(written, Ok(1), "{protocol:?}: {log}");
+        stop_all(&servers).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_path_that_loses_long_datagrams_gets_shorter_ones_and_only_for_a_while() {
+    // Returns whether a stream delivers 2,000 bytes within 2 s, and whether its close succeeds.
+    async fn carries(
+        [caller, listener]: &[MessageNetwork; 2],
+        begin: impl FnOnce(),
+    ) -> (bool, bool) {
+        let (accepted, opened) = join(listener.accept(), caller.connect(NodeId(2), "b")).await;
+        let (mut reader, mut writer) = (accepted.unwrap().stream, opened.unwrap());
+        begin();
+        writer.write_all(&[0; 2000]).await.unwrap();
+        let read = timeout(Duration::from_secs(2), reader.read_exact(&mut [0; 2000])).await;
+        (read.is_ok(), writer.close().await.is_ok())
+    }
+
+    let medium = Medium::new(0);
+    let ends = ["a", "b"].map(|it| medium.bind(it));
+    let set_limit = |bytes| medium.0.lock().unwrap().max_bytes = bytes;
+    // An outage loses the short datagrams, too.
+    assert_eq!(carries(&ends, || set_limit(0)).await, (false, true));
+    set_limit(600);
+    assert_eq!(carries(&ends, || ()).await, (false, false));
+    assert_eq!(carries(&ends, || ()).await, (true, true));
+    sleep(Duration::from_secs(610)).await;
+    assert_eq!(carries(&ends, || ()).await, (false, false));
+}
+
+/// macOS and Windows refuse an address of the other family.
+#[tokio::test(start_paused = true)]
+async fn a_socket_of_ipv6_gets_ipv4_addresses_in_their_mapped_form() {
+    for (own, peer, expected) in [
+        ("[::]:1", "127.0.0.1:2", "[::ffff:127.0.0.1]:2"),
+        ("[::]:1", "[::1]:2", "[::1]:2"),
+        ("0.0.0.0:1", "127.0.0.1:2", "127.0.0.1:2"),
+        ("topic", "127.0.0.1:2", "127.0.0.1:2"),
+    ] {
+        let (sender, receiver) = std::sync::mpsc::channel();
+        let send = move |to: &str, _| sender.send(to.to_owned()).unwrap();
+        let (network, _timers) = MessageNetwork::new(own, 1200, TokioClock::new(), send);
+        assert!(network.connect(NodeId(2), peer).now_or_never().is_none());
+        assert_eq!(receiver.try_recv().as_deref(), Ok(expected));
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_close_does_not_wait_for_the_peer() {
     let medium = Medium::new(0);
     let [caller, listener] = ["a", "b"].map(|it| medium.bind(it));
