@@ -1,6 +1,7 @@
 //! The knowledge of one node about the others.
 
 mod agreement;
+mod outrun;
 mod relation;
 
 use std::borrow::Cow;
@@ -21,6 +22,7 @@ use crate::status::{RosterEntry, names};
 #[cfg(test)]
 pub(crate) use agreement::AHEAD;
 pub(crate) use agreement::{has_one_version, is_known_without, voter_clocks, without_capability};
+use outrun::Outrun;
 use relation::Relation;
 
 /// How long a node counts as running after its last announcement. It sends one every second while
@@ -42,6 +44,7 @@ pub(crate) struct Contacts {
     pub(crate) listed: Names,
     /// The members in the log of this node, with its last entry when they appeared. They may be uncommitted or outdated.
     in_log: View,
+    outrun: Outrun,
     /// The time of the last announcement of each running node.
     heard: BTreeMap<NodeId, Instant>,
     /// The running nodes that have not started their logs.
@@ -244,6 +247,12 @@ impl Contacts {
         // early crash. A further node would otherwise take its own list for the voters.
         let committed = Some(status.committed).filter(|it| *it >= self.in_log.index);
         members.index = committed.unwrap_or(LogIndex::START);
+        let known = &self.announcement.view;
+        let is_of_lost_history = self.outrun.observe(status, known.index);
+        if is_of_lost_history && committed.is_some() && !members.has_members_of(known) {
+            // The peers keep the members with the highest index.
+            members.index = members.index.max(known.index.next());
+        }
         self.adopt(&members);
         self.prune();
     }

@@ -12,7 +12,7 @@ use tokio::time::sleep;
 use crate::messages::copy;
 use crate::pods::Pods;
 use crate::sites::{MEETING, recovered, without_power};
-use crate::support::{free_address, patient};
+use crate::support::{PROTOCOLS, free_address, join_clusters, patient};
 
 /// The content of the file `members`.
 #[derive(Clone, Copy)]
@@ -217,4 +217,37 @@ async fn the_lists_change_to_host_names_one_pod_at_a_time() {
             assert_counts(&mut pods, k, count).await;
         }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_that_has_stopped_for_its_lost_writes_is_replaced_in_an_idle_cluster() {
+    join_clusters(PROTOCOLS.map(async |protocol| {
+        let mut pods = Pods::with_data(protocol).await;
+        // These pods serve without the writes, and know no later state of each other.
+        pods.stop(2).await;
+        sleep(MEETING).await;
+        let earlier = pods.data(3);
+        copy(&pods.data(0), &earlier);
+        let client = patient(pods.ready(1).await);
+        for _ in 0..30 {
+            client.submit("a".into()).await.unwrap();
+        }
+        sleep(MEETING).await;
+        pods.stop(1).await;
+        pods.stop(0).await;
+        fs::remove_dir_all(pods.data(0)).unwrap();
+        fs::rename(earlier, pods.data(0)).unwrap();
+        pods.start(0);
+        pods.start(2);
+        assert_counts(&mut pods, 0, 2).await;
+
+        pods.start(1);
+        let stop = pods.started(1).await.stopped().await.unwrap_err();
+        assert!(stop.to_string().contains("committed entries"), "{stop}");
+        fs::remove_dir_all(pods.data(1)).unwrap();
+        pods.start(1);
+        pods.votes(1, 3).await;
+        assert_counts(&mut pods, 1, 3).await;
+    }))
+    .await;
 }
