@@ -72,6 +72,10 @@ impl StandingNode for Node {
         self.term.stamp()
     }
 
+    fn election_patience(&self) -> core::time::Duration {
+        self.config.timing.election_max.saturating_mul(10)
+    }
+
     fn standing_message(&self, commands: Vec<Bytes>) -> Message {
         self.replica_message(ReplicaMessage::Standing(commands))
     }

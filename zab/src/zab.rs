@@ -398,6 +398,10 @@ impl Machine for Zab {
         self.node.replica.identity.cluster()
     }
 
+    fn admits_other_clusters(&self) -> bool {
+        self.node.is_sole_founder()
+    }
+
     fn limit_messages(&mut self, bytes: usize) {
         self.node.replica.limits.fit_messages(bytes);
     }

@@ -4,7 +4,7 @@ use synod_core::machine::{
     ClusterKey, Envelope, Link, LinkId, LoadId, Output, OutputSink, Ticket, Wake, WriteId,
 };
 use synod_core::replicated_log::{LogCommand, LogLoad, LogLoaded, LogRecord};
-use synod_core::replication::{StandingNode as _, drain_replica};
+use synod_core::replication::{Identified as _, StandingNode as _, drain_replica};
 use synod_core::{Instant, Machine, NodeId, Rejected};
 
 use super::{Raft, Role, timers};
@@ -47,6 +47,10 @@ impl Machine for Raft {
 
     fn cluster(&self) -> Option<ClusterKey> {
         self.node.replica.identity.cluster()
+    }
+
+    fn admits_other_clusters(&self) -> bool {
+        self.node.is_sole_founder()
     }
 
     fn limit_messages(&mut self, bytes: usize) {

@@ -67,6 +67,10 @@ impl StandingNode for Node {
         Stamp::of(self.accepted.0)
     }
 
+    fn election_patience(&self) -> core::time::Duration {
+        self.config.timing.sync_limit.saturating_mul(3)
+    }
+
     fn standing_message(&self, commands: Vec<Bytes>) -> Message {
         self.replica_message(ReplicaMessage::Standing(commands))
     }

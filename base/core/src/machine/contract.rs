@@ -53,10 +53,16 @@ pub trait Machine {
     }
 
     /// Returns the key of the cluster that this node belongs to permanently, once there is one. The
-    /// driver passes the key to the transport, which then refuses nodes of other clusters. Default:
-    /// `None`.
+    /// driver passes the key to the transport, which then refuses nodes of other clusters, unless
+    /// the machine still [admits](Self::admits_other_clusters) them. Default: `None`.
     fn cluster(&self) -> Option<ClusterKey> {
         None
+    }
+
+    /// Returns whether the transport must still admit nodes of other clusters, because only they can
+    /// tell this node that it has lost its disk. Default: `false`.
+    fn admits_other_clusters(&self) -> bool {
+        false
     }
 
     /// Sets the length of the longest message that the transport carries, in encoded bytes. The

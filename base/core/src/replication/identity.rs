@@ -38,6 +38,7 @@ use founding::Founding;
 pub use guard::{GuardAction, StartMarkers, StorageGuard};
 pub use introduction::{IdentityEvent, Introduction, KnownStorage};
 use judge::{Met, Parts, judge};
+pub(crate) use source::restored_storage;
 pub use source::{IdentitySource, draw_storage};
 use source::{draw, name_storage};
 pub use starts::{StorageStart, StorageStarts};

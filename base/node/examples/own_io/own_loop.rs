@@ -190,7 +190,9 @@ impl Node {
 
     /// Sends the datagrams that are due, and returns the time of the next turn.
     fn flush(&mut self, socket: &UdpSocket) -> Instant {
-        if let Some(key) = self.raft.cluster() {
+        if let Some(key) = self.raft.cluster()
+            && !self.raft.admits_other_clusters()
+        {
             self.links.enter_cluster(key);
         }
         let send = |to: &str, datagram: Bytes| _ = socket.send_to(&datagram, to);

@@ -129,8 +129,9 @@ impl Links {
         self.end(peer);
     }
 
-    /// Sets the key that [`Machine::cluster`](synod_core::Machine::cluster) returns. From then on,
-    /// a peer with another key is refused.
+    /// Sets the key that [`Machine::cluster`](synod_core::Machine::cluster) returns, once the
+    /// machine no longer [admits other clusters](synod_core::Machine::admits_other_clusters). From then
+    /// on, a peer with another key is refused.
     pub const fn enter_cluster(&mut self, key: ClusterKey) {
         self.own.key = Some(key);
     }

@@ -122,6 +122,7 @@ where
                 Ok(Flow::Idle) => {
                     if !self.has_entered
                         && let Some(key) = self.machine.cluster()
+                        && !self.machine.admits_other_clusters()
                     {
                         self.messages.transport.enter_cluster(key);
                         self.has_entered = true;

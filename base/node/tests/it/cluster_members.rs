@@ -1,15 +1,15 @@
-//! Tests of changes of the voters and of the leader, on Raft in memory and in virtual time.
+//! Tests of changes of the voters and of the leader, on Raft, mostly in virtual time.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use synod_core::mem::MemNetwork;
+use synod_core::mem::{MemNetwork, MemStorage};
 use synod_core::{Change, NodeId, Refusal};
 use synod_node::{Config, Handle, MembershipError, TransferError};
 use synod_raft::Message;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
-use crate::cluster::{SOON, any_leader, raft};
+use crate::cluster::{SOON, Wire, any_leader, introduce, raft, retry, start};
 use crate::driver_support::{Ledger, in_virtual_time};
 
 const NEW: NodeId = NodeId(4);
@@ -250,4 +250,31 @@ async fn a_conditional_change_distinguishes_joint_configurations_of_the_same_vot
             .await
             .is_err()
     );
+}
+
+/// A transport that had entered the second cluster would refuse the call.
+#[tokio::test]
+async fn a_sole_founder_without_its_disk_stops_when_a_former_peer_calls_over_tcp() {
+    let empty = async |id, voters: &[u64]| {
+        let wire = Wire::start(id, |it| it).await;
+        let (storage, ledger) = (MemStorage::new(), Ledger::default());
+        start(wire, raft(id, voters), storage, ledger, Config::default()).await
+    };
+    let nodes = [empty(1, &[1]).await, empty(2, &[]).await];
+    introduce(&nodes);
+    let add = Change::AddLearner(NodeId(2));
+    retry(async || nodes[0].handle.reconfigure(add.clone()).await).await;
+    retry(async || nodes[0].handle.promote(NodeId(2), SOON).await).await;
+    let [founder, peer] = nodes;
+    founder.kill().await;
+
+    let founder = empty(1, &[1]).await;
+    retry(async || founder.handle.propose("alone".into()).await).await;
+    let nodes = [founder, peer];
+    introduce(&nodes);
+    let [founder, peer] = nodes;
+    let stop = timeout(SOON, founder.running).await.unwrap().unwrap();
+    let why = stop.unwrap_err().to_string();
+    assert!(why.contains("the disk was lost or replaced"), "{why}");
+    assert!(!peer.running.is_finished());
 }

@@ -6,6 +6,7 @@ mod absent;
 pub(crate) mod cluster;
 mod founding;
 mod minority;
+mod restarts;
 
 use synod_core::replicated_log::{LogEvent, MemoryLog};
 use synod_core::{Change, ReplicatedLog, Role};

@@ -73,6 +73,10 @@ impl StandingNode for Node {
         Some(self.epoch().0)
     }
 
+    fn election_patience(&self) -> core::time::Duration {
+        self.config.timing.round.saturating_mul(30)
+    }
+
     fn standing_message(&self, commands: Vec<Bytes>) -> Message {
         self.replica_message(ReplicaMessage::Standing(commands))
     }

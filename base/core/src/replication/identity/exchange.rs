@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 
 use super::{
     Identity, IdentityEvent, Introduction, KnownStorage, Met, Parts, StorageRule, StorageStart,
+    restored_storage,
 };
 use crate::machine::{Instant, NodeId, StorageId, Wake};
 use crate::replicated_log::Stamp;
@@ -95,6 +96,22 @@ pub trait Identified: IdentityRules {
                 && self.founds_cluster()
     }
 
+    /// Returns whether this node has founded its cluster alone, and has never had a peer. A restored
+    /// node has not: the operator has chosen it over the nodes that know its former storage.
+    fn is_sole_founder(&self) -> bool {
+        let identity = self.identity();
+        let own = [identity.node];
+        let restored = identity
+            .cluster()
+            .map(|key| restored_storage(key, identity.node));
+        identity.known().is_empty()
+            && restored != Some(identity.storage())
+            && !identity.stored.awaits_founders
+            && self.votes()
+            && self.can_elect(&own)
+            && self.can_hold(&own)
+    }
+
     /// Asks the founders again that have not recorded this storage, if that is
     /// [due](Identity::deadline). A node calls this at each tick.
     fn ask_founders(&mut self, now: Instant) {
@@ -164,6 +181,16 @@ pub trait Identified: IdentityRules {
 
     /// Handles the introduction of a peer.
     fn on_introduction(&mut self, from: NodeId, said: &Introduction) {
+        // No founder could have kept this node from founding a second cluster, and the members that
+        // it has gained since are unknown to it. So here one objection counts, also of a stranger
+        // (`a_sole_founder_without_its_disk_stops_when_a_former_peer_calls`).
+        if let Some(KnownStorage { storage, .. }) = said.known
+            && storage != self.identity().storage()
+            && self.is_sole_founder()
+        {
+            return stop_for_lost_disk(self, from, storage);
+        }
+
         let parts = Parts::of(self, from);
         match self.identity_mut().meet(from, said, parts) {
             // This peer cannot raise doubts about this node either. The knowledge of an older copy is
@@ -247,12 +274,7 @@ pub trait Identified: IdentityRules {
         // may not know yet that this node was removed and added again.
         let stops = self.is_lost_to(&self.identity().doubted_by);
         if stops {
-            let evidence = format!(
-                "{from} knows {me} with storage {}, and this one is {ours}: the disk was lost or replaced. What {me} had \
-                 promised is lost: {STORAGE_ADVICE}",
-                known.storage
-            );
-            self.stop(STORAGE_RULE, evidence);
+            stop_for_lost_disk(self, from, known.storage);
         }
         stops
     }
@@ -342,6 +364,16 @@ pub trait Identified: IdentityRules {
             announce(self);
         }
     }
+}
+
+/// Stops a node, because `witness` knows it with another storage.
+fn stop_for_lost_disk(node: &mut (impl Identified + ?Sized), witness: NodeId, known: StorageId) {
+    let (me, ours) = (node.identity().node, node.identity().storage());
+    let evidence = format!(
+        "{witness} knows {me} with storage {known}, and this one is {ours}: the disk was lost or \
+         replaced. What {me} had promised is lost: {STORAGE_ADVICE}"
+    );
+    node.stop(STORAGE_RULE, evidence);
 }
 
 /// Writes the identity of a node, and then tells it to all peers.

@@ -1,6 +1,6 @@
 //! The source of random identities.
 
-use crate::machine::{NodeId, StorageId, mix};
+use crate::machine::{ClusterKey, NodeId, StorageId, mix};
 
 /// The source of the random numbers in a node's identity.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
@@ -45,4 +45,10 @@ pub(super) fn draw(node: NodeId, source: IdentitySource, seed: u64) -> u64 {
         IdentitySource::System => crate::machine::entropy().unwrap_or_else(|| mix(seed, node.0)),
         IdentitySource::Seed | IdentitySource::Silent => seed,
     }
+}
+
+/// Returns the id of the storage on which `node` is restored. Each voter must know those of the
+/// others before they meet.
+pub(crate) const fn restored_storage(cluster: ClusterKey, node: NodeId) -> StorageId {
+    StorageId(mix(cluster.0, node.0))
 }

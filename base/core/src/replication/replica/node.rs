@@ -5,6 +5,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use super::standing::{StandingNode, defers};
 use super::{Members, Replica};
 use crate::codec::Decode;
 use crate::machine::{LogIndex, NodeId, StorageId};
@@ -174,14 +175,20 @@ pub trait ReplicaNode: IdentityRules + Sized {
         from: NodeId,
         storage: StorageId,
         stranger: impl FnOnce(&Self, StorageId) -> Option<Self::Message>,
-    ) -> bool {
-        self.identity().is_established(from, storage) || admits_new(self, from, storage, stranger)
+    ) -> bool
+    where
+        Self: StandingNode,
+    {
+        let has_had_leader = self.replica().standings.restart.has_had_leader;
+        has_had_leader && self.identity().is_established(from, storage)
+            || admits_new(self, from, storage, stranger)
     }
 }
 
-/// Implements [`ReplicaNode::admits`] for a peer whose storage is not established.
+/// Implements [`ReplicaNode::admits`] for a peer whose storage is not established, and for a node
+/// that has just started.
 #[inline(never)]
-fn admits_new<T: ReplicaNode>(
+fn admits_new<T: StandingNode>(
     node: &mut T,
     from: NodeId,
     storage: StorageId,
@@ -189,7 +196,8 @@ fn admits_new<T: ReplicaNode>(
 ) -> bool {
     let Err(known) = node.is_recognised(from, storage) else {
         let is_heard = node.replica().standings.recovery.inviter() == Some(from);
-        let counts = !node.abstains() || is_heard || stranger(node, storage).is_none();
+        let takes_part = !node.abstains() && !defers(node, from);
+        let counts = takes_part || is_heard || stranger(node, storage).is_none();
         if !counts {
             node.replica_mut().drop_message();
         }

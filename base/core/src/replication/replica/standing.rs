@@ -6,6 +6,7 @@
 //! | file | has |
 //! |---|---|
 //! | `recovery` | how a node that lacks what it has acknowledged abstains, and becomes a voter again |
+//! | `restart` | how a voter whose copy is too recent for that avoids an election without its entries |
 //! | `comparison` | how nodes find that their committed entries differ, and which of them stops |
 //! | `free_slot` | how nodes of Paxos find that without an entry to compare |
 
@@ -13,6 +14,7 @@ mod comparison;
 mod free_slot;
 mod message;
 mod recovery;
+mod restart;
 mod sample;
 
 use alloc::collections::BTreeMap;
@@ -36,6 +38,8 @@ use free_slot::FreeSlot;
 use message::Holding;
 pub use message::Standing;
 use recovery::{Recovery, Request};
+use restart::Restart;
+pub(in crate::replication) use restart::defers;
 use sample::Sample;
 
 /// The number of terms whose first entries a node remembers.
@@ -46,6 +50,7 @@ const TERMS: usize = 8;
 pub(in crate::replication) struct Standings {
     peers: Vec<Peer>,
     pub(in crate::replication) recovery: Recovery,
+    pub(in crate::replication) restart: Restart,
     /// Whether the next review tells all peers.
     has_news: bool,
     /// The term, the leader and the commit index at the last flush.
@@ -75,6 +80,9 @@ struct Peer {
     acknowledged: Option<Holding>,
     /// Its request on this link, while it is an older copy.
     request: Option<Request>,
+    /// The end of its log and whether it leads, as far as its standings on this link show.
+    last: Option<LogPosition>,
+    leads: bool,
     /// Its committed entry, until this node has committed that index, too.
     sample: Option<Sample>,
     /// The last entry that it has said to have committed, and whether it has proved that it leads.
@@ -110,6 +118,9 @@ pub trait StandingNode: ReplicaNode {
 
     /// Returns the proposal with [`Standing::TICKET`] and these commands.
     fn standing_message(&self, commands: Vec<Bytes>) -> Self::Message;
+
+    /// Returns a time in which a voter that can lead wins an election, with several attempts.
+    fn election_patience(&self) -> Duration;
 
     /// Returns the number of the current configuration on Paxos, whose ballots begin again in each
     /// configuration.
@@ -312,11 +323,12 @@ fn review(node: &mut impl StandingNode, heartbeat: Duration) -> Option<RoleDeman
     recovery::follow_own_storage(node);
     recovery::check_for_copies(node);
     renew(node);
+    let reports_log = restart::review(node);
 
     let (term, leads) = (node.promised_term(), leads(node));
     let replica = node.replica_mut();
     let (standings, durable) = (&mut replica.standings, replica.log.durable());
-    let has_news = take(&mut standings.has_news);
+    let has_news = take(&mut standings.has_news) || reports_log;
     let is_new_term = replace(&mut standings.term, term) != term;
     let is_new_leader = replace(&mut standings.leader, replica.leader) != replica.leader;
     if is_new_term && (leads || replica.leader.is_none()) {
@@ -398,10 +410,8 @@ fn send(node: &mut impl StandingNode, to: NodeId, sample: Option<Sample>) {
         },
         receiver: peer.acknowledged,
         sample,
-        last: peer
-            .life
-            .is_none()
-            .then(|| Sample::of(&replica.log, index))
+        last: (peer.life.is_none() || replica.leader.is_none())
+            .then(|| Sample::last_of(&replica.log))
             .flatten(),
         // A copy may have compacted the entries, and must still learn that its witness is too late.
         differs: peer.differs.filter(|_| leads || peer.request.is_some()),
@@ -416,7 +426,8 @@ fn send(node: &mut impl StandingNode, to: NodeId, sample: Option<Sample>) {
         invitation: recovery::invitation(node, peer),
     };
     let message = node.standing_message(alloc::vec![standing.to_bytes()]);
-    // Safe before any write: the message names only what is durable or committed.
+    // Safe before any write: the message names only what is durable or committed, except for the
+    // last vote on Paxos, by which a peer only chooses whom it hears.
     node.replica_mut().send_now(to, message);
 }
 

@@ -1,5 +1,6 @@
 //! Three real servers on virtual time, with their faults and the work of their operator.
 
+mod copies;
 mod damage;
 mod differences;
 pub(super) mod room;
@@ -54,6 +55,7 @@ enum Task {
     Comparison,
     DamagedLogs,
     Difference,
+    LeaderOnCopy,
 }
 
 pub(super) struct Hosts<'a> {
@@ -130,6 +132,7 @@ impl<'a> Hosts<'a> {
             Task::Comparison,
             Task::DamagedLogs,
             Task::Difference,
+            Task::LeaderOnCopy,
         ];
         let task = tasks[usize::try_from(self.run.below(tasks.len() as u64))?];
         let node = 1 + self.run.below(3);
@@ -230,6 +233,7 @@ impl<'a> Hosts<'a> {
             Task::Comparison => self.compare().await?,
             Task::DamagedLogs => self.damage_logs(node).await?,
             Task::Difference => self.differ().await?,
+            Task::LeaderOnCopy => self.put_leader_on_copy().await?,
         }
         self.start_all().await?;
         self.whole().await

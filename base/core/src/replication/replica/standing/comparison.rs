@@ -12,7 +12,7 @@ use alloc::format;
 
 use super::free_slot::{self, FreeSlot};
 use super::sample::Sample;
-use super::{Peer, Standing, StandingNode, TERMS, leads, send};
+use super::{Peer, Standing, StandingNode, TERMS, leads, restart, send};
 use crate::machine::{LogIndex, NodeId};
 use crate::replication::identity::shun;
 use crate::replication::{Identified as _, IdentityEvent, LocalLog as _, Recovery, StorageRule};
@@ -69,6 +69,7 @@ fn compare_with(node: &mut impl StandingNode, from: NodeId, said: &Standing) {
     let Some(peer) = replica.standings.peer(from) else {
         return;
     };
+    restart::note_log(peer, said);
     peer.has_quorum = said.invitation.is_some() && peer.differs.is_some();
     peer.commit = said
         .sample

@@ -18,7 +18,7 @@ pub struct Standing {
     pub(super) receiver: Option<Holding>,
     /// An entry that the sender has committed.
     pub(super) sample: Option<Sample>,
-    /// On a new link, the last durable entry of the sender.
+    /// On a new link or without a leader, the [last entry](Sample::last_of) of the sender.
     pub(super) last: Option<Sample>,
     /// An entry of the receiver that differs from one that the sender has committed. Only a leader
     /// says so, or a node that has a request of the receiver.

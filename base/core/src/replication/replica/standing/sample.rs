@@ -26,6 +26,15 @@ impl Sample {
         Some(Self { position, checksum })
     }
 
+    /// Returns the sample of the last durable entry, or on Paxos that of the last vote. There the
+    /// durable prefix leaves out the votes of earlier ballots.
+    pub(super) fn last_of<L: LocalLog>(log: &L) -> Option<Self> {
+        match L::RECOVERY {
+            Recovery::KeepsTerms => Self::of(log, log.durable()),
+            Recovery::Reproposes => Self::of(log, log.last()),
+        }
+    }
+
     /// Returns the entry of `log` at this index, if it is known to be another one.
     pub(super) fn rival<L: LocalLog>(self, log: &L) -> Option<Self> {
         let own = Self::of(log, self.position.index)?;

@@ -6,8 +6,9 @@ use bytes::BytesMut;
 
 use super::{Members, ProtocolState, ReplicaSettings, StateRecord};
 use crate::codec::Encode;
-use crate::machine::{ClusterKey, LogIndex, NodeId, StorageId, mix};
+use crate::machine::{ClusterKey, LogIndex, mix};
 use crate::replicated_log::{LogPosition, Restored, SnapshotId, SnapshotMeta};
+use crate::replication::identity::restored_storage;
 use crate::replication::{ClusterRecord, Genesis, RestoreError, StoredIdentity, StoredNode};
 
 impl Genesis {
@@ -27,7 +28,7 @@ impl Genesis {
             config.iter().chain(origin),
         );
         let key = ClusterKey(bytes.fold(seed, |hash, byte| mix(hash, u64::from(*byte))));
-        let storage_of = |node: NodeId| StorageId(mix(key.0, node.0));
+        let storage_of = |node| restored_storage(key, node);
         let peers = voters.iter().filter(|voter| **voter != node);
         let identity = StoredIdentity {
             cluster: Some(ClusterRecord {
