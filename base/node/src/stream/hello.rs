@@ -21,7 +21,7 @@ use super::refusal::{Groups, PROTOCOL, Refusal};
 
 /// The newest protocol version that this build speaks. Raise it for a message that earlier versions
 /// cannot decode, and return it from that message's [`Encode::since_protocol`].
-pub(crate) const NEWEST: u16 = 7;
+pub(crate) const NEWEST: u16 = 8;
 
 /// The first bytes of every greeting.
 pub(crate) const MAGIC: [u8; 5] = *b"synod";

@@ -130,7 +130,7 @@ async fn other_versions_and_groups_are_refused() {
         one.event(is_reported).await;
     };
 
-    let (ours, theirs) = ((7, 7), (8, 9));
+    let (ours, theirs) = ((7, 8), (9, 10));
     let mut newer = hello(2, 1);
     (newer.oldest, newer.newest) = theirs;
     check(newer, Refusal::Version { ours, theirs }).await;
@@ -240,7 +240,7 @@ impl Decode for Since {
 
 #[tokio::test(start_paused = true)]
 async fn a_peer_gets_only_the_messages_of_the_common_version() {
-    for newest in [7, 8] {
+    for newest in [7, 8, 9] {
         let hub = Hub::default();
         let config = config(1, &[2]).build().unwrap();
         let clock = Arc::new(TokioClock::new());
@@ -258,9 +258,9 @@ async fn a_peer_gets_only_the_messages_of_the_common_version() {
         };
 
         let envelope = |version| envelope(1, to.0, link, Since(version));
-        let versions = (1..=8).rev();
+        let versions = (1..=9).rev();
         transport.send(&mut versions.map(envelope).collect()).await;
-        let expected = framed(GroupId(0), 0, &newest.min(7).to_bytes());
+        let expected = framed(GroupId(0), 0, &newest.min(8).to_bytes());
         let mut first = vec![0; expected.len()];
         let read = tokio::time::timeout(LONG, peer.end.read_exact(&mut first));
         read.await.unwrap().unwrap();
@@ -272,13 +272,13 @@ async fn a_peer_gets_only_the_messages_of_the_common_version() {
 #[tokio::test(start_paused = true)]
 async fn a_peer_below_version_7_is_refused_with_advice() {
     let (hub, one) = alone(config(1, &[2]));
-    let (ours, theirs) = ((7, 7), (1, 6));
+    let (ours, theirs) = ((7, 8), (1, 6));
     let mut older = hello(2, 1);
     (older.oldest, older.newest) = theirs;
     ByHand::assert_refused(&hub, older, Refusal::Version { ours, theirs }).await;
 
     let (_, why) = one.event(refused).await;
-    let text = "no common protocol version: ours are 7 to 7, theirs are 1 to 6; run 0.2.0 on all \
+    let text = "no common protocol version: ours are 7 to 8, theirs are 1 to 6; run 0.2.0 on all \
         nodes and clients first, or stop them all and start the new release";
     assert_eq!(why.to_string(), text);
 }
@@ -294,7 +294,7 @@ async fn a_hello_with_the_versions_1_to_7_is_answered_with_a_range_that_has_the_
     let Greeting::Hello(answer) = peer.hear().await else {
         panic!("the hello is answered");
     };
-    assert_eq!((answer.oldest, answer.newest), (7, 7));
+    assert_eq!((answer.oldest, answer.newest), (7, 8));
 }
 
 /// A node of one cluster cannot replace a node of another, and both nodes report the keys of their

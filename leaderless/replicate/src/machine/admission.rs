@@ -61,7 +61,9 @@ pub(super) fn advance(node: &mut Node, identity: &Identity) {
     let (key, number) = (node.list.key, node.list.number);
     // Empty nodes have nothing to exchange before they know their cluster.
     let has_past = node.has_past();
+    let has_other_copies = node.has_other_copies();
     let mut due = Vec::new();
+    let mut untold = Vec::new();
     for (&id, peer) in node.peers.iter_mut().filter(|(_, peer)| !peer.is_shut) {
         if !peer.is_greeted && !node.list.admits(id) {
             continue;
@@ -87,9 +89,20 @@ pub(super) fn advance(node: &mut Node, identity: &Identity) {
             let report = Box::new(report.clone());
             due.push((id, Body::Report { report }));
         }
+        if has_other_copies
+            && node.links.contains_key(&id)
+            && !core::mem::replace(&mut peer.has_copies, true)
+        {
+            untold.push(id);
+        }
     }
     for (id, body) in due {
         node.tell(id, body);
+    }
+    // A transport withholds the whole message from a peer of 0.2.0.
+    for id in untold {
+        let count = node.config.copies.counts().copies;
+        node.send_alone(id, Body::Copies { count });
     }
 }
 

@@ -37,6 +37,13 @@
 //! durable. The owner of a ballot proposes when a majority reports this ballot as the highest. It
 //! repeats the highest proposal that it knows, if there is one. A list is chosen when a majority
 //! [accepts](Vote::accepts) it. The first list needs all its members, and so has only one key.
+//!
+//! # N
+//!
+//! No node asks for an N, so no such request can be refused, overtaken or lost. A node that is set
+//! to another N than its list has [tells its peers](Body::Copies). Whenever all members of a layout
+//! are set to one N, and are that many, the next list has it. A single node with a wrong setting
+//! therefore changes nothing, and a rolling restart moves the data once.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
@@ -57,8 +64,8 @@ use crate::layout::Layout;
 /// The part of a node in the changes of the members.
 #[derive(Clone, Default, Debug)]
 pub(super) struct Changes {
-    /// The placement that the application has asked for, until it holds or is refused.
-    pub(super) wish: Option<Placement>,
+    /// The layout that the application has asked for, until it holds or is refused.
+    pub(super) wish: Option<Layout>,
     /// Whether a list has had the wish as its target.
     has_begun: bool,
     pub(super) refusal: Option<ChangeError>,
@@ -75,44 +82,31 @@ pub(super) struct Changes {
 }
 
 impl Changes {
-    /// Takes the settings as a wish if they differ from those of the last start. A layout that the
-    /// cluster has had before is an old command line.
+    /// Takes the layout of the settings as a wish if it differs from that of the last start. One
+    /// that the cluster has had before is an old command line.
     pub(super) fn new(node: &Node) -> Self {
-        let (layout, counts) = (&node.config.layout, node.config.copies.counts());
-        let mut wish = node.list.target().clone();
-        if let Some((digest, copies)) = node.stored.settings.filter(|_| node.list.is_founded()) {
-            let is_new = !node.list.history.contains(&layout.digest());
-            if digest != layout.digest() && is_new && layout.listed.len() > 1 {
-                wish.layout = layout.clone();
-            }
-            if copies != counts.copies {
-                wish.counts = counts;
-            }
-        }
+        let layout = &node.config.layout;
+        let digest = layout.digest();
+        let has_changed = node.stored.settings.is_some_and(|(last, _)| last != digest);
+        let is_new = node.list.is_founded() && !node.list.history.contains(&digest);
         Self {
-            wish: (!wish.is(node.list.target())).then_some(wish),
-            settings: (layout.digest(), counts.copies),
+            wish: (has_changed && is_new && layout.listed.len() > 1).then(|| layout.clone()),
+            settings: (digest, node.config.copies.counts().copies),
             ..Self::default()
         }
     }
 
     /// Takes the wish for a layout. Returns the list that a node without a cluster uses at once.
     pub(super) fn ask(&mut self, node: &Node, layout: Layout) -> Option<List> {
-        let counts = self
-            .wish
-            .as_ref()
-            .unwrap_or_else(|| node.list.target())
-            .counts;
-        let wish = Placement { layout, counts };
         (self.wish, self.has_begun, self.refusal) = (None, false, None);
         if node.list.is_founded() {
-            self.wish = Some(wish);
+            self.wish = Some(layout);
             return None;
         }
-        if wish.is(&node.list.current) {
+        if node.list.current.has(&layout) {
             return None;
         }
-        self.wish = Some(wish.clone());
+        self.wish = Some(layout.clone());
         // Nodes that serve without a stored list cannot change it safely, so the wish waits for the
         // founding. One that is still learning the list of the others may go on.
         let serves = node.stored.blank.len() < 256 && node.has_all_copies();
@@ -121,7 +115,8 @@ impl Changes {
         if serves && lacks_member && node.waits_until.is_none() {
             return None;
         }
-        Some(List::unfounded(wish))
+        let counts = node.list.current.counts;
+        Some(List::unfounded(Placement { layout, counts }))
     }
 
     /// Prepares for a list that the node is about to adopt.
@@ -129,9 +124,9 @@ impl Changes {
         (self.ballot, self.defers_until) = (None, None);
         let Some(wish) = &self.wish else { return };
         if node.list.is_founded() {
-            if self.has_begun && list.current.is(wish) && !list.target().is(wish) {
+            if self.has_begun && list.current.has(wish) && !list.target().has(wish) {
                 self.wish = None;
-            } else if list.number - node.list.number > 1 && !list.target().is(wish) {
+            } else if list.number - node.list.number > 1 && !list.target().has(wish) {
                 self.refuse(ChangeError::Overtaken);
             }
         } else if !is_founder {
@@ -175,7 +170,10 @@ impl Changes {
             node.is_stirred = true;
         }
         let settings = self.settings;
-        if (self.wish.is_none() || self.has_begun) && node.stored.settings != Some(settings) {
+        // The next start asks again for a layout that was too small, since it may have a lower N.
+        let was_too_small = matches!(self.refusal, Some(ChangeError::TooFew { .. }));
+        let has_acted = self.wish.is_none() && !was_too_small || self.has_begun;
+        if has_acted && node.stored.settings != Some(settings) {
             node.record(Change::Settings { settings });
         }
         self.report(node);
@@ -198,10 +196,15 @@ impl Changes {
         node.record(Change::Vote { vote });
     }
 
-    /// Returns the nodes for which the wish or the running change waits.
+    /// Returns the nodes for which the wish, the running change or the N of this node waits.
     pub(super) fn awaited(&self, node: &Node) -> BTreeSet<NodeId> {
         let wish = self.open_wish(node);
-        let mut awaited = wish.map_or_else(|| unmoved(node), |wish| absent(node, wish));
+        let mut awaited = wish
+            .as_ref()
+            .map_or_else(|| unmoved(node), |wish| absent(node, wish));
+        if node.has_other_copies() {
+            awaited.extend(set_otherwise(node, &node.list.target().layout));
+        }
         if (wish.is_some() || node.is_changing()) && !agree(node, None, |_| true) {
             let voters = node.list.current.layout.members().iter();
             awaited.extend(voters.filter(|id| node.report_of(**id).is_none()));
@@ -209,16 +212,19 @@ impl Changes {
         awaited
     }
 
-    fn open_wish(&self, node: &Node) -> Option<&Placement> {
-        let is_open = |wish: &&Placement| node.list.is_founded() && !wish.is(node.list.target());
-        self.wish.as_ref().filter(is_open)
+    fn open_wish(&self, node: &Node) -> Option<Placement> {
+        let is_open = |wish: &&Layout| node.list.is_founded() && !node.list.target().has(wish);
+        Some(placement(node, self.wish.as_ref().filter(is_open)?))
     }
 
     fn review_wish(&mut self, node: &Node, vote: &Vote) {
         let Some(wish) = self.wish.as_ref().filter(|_| node.list.is_founded()) else {
             return;
         };
-        if wish.is(node.list.target()) {
+        let kept = usize::from(node.list.target().counts.copies);
+        let copies = kept.min(node.config.copies.count());
+        let members = wish.members().len();
+        if node.list.target().has(wish) {
             // An open proposal may be an earlier wish, which this one must then undo.
             self.has_begun |= vote.proposal.is_none();
             self.wish.take_if(|_| self.has_begun && !node.is_changing());
@@ -226,11 +232,8 @@ impl Changes {
             self.refuse(ChangeError::Overtaken);
         } else if !node.list.lists(node.config.id) {
             self.wish = None;
-        } else if !wish.has_all_copies() {
-            self.refuse(ChangeError::TooFew {
-                copies: wish.counts.copies.into(),
-                members: wish.layout.members().len(),
-            });
+        } else if members < copies {
+            self.refuse(ChangeError::TooFew { copies, members });
         }
     }
 
@@ -278,10 +281,14 @@ impl Changes {
                 ..list.ended()
             });
         }
-        match self.open_wish(node) {
-            Some(wish) if absent(node, wish).is_empty() => Some(list.towards(wish)),
-            _ => (node.is_changing() && unmoved(node).is_empty()).then(|| list.ended()),
+        let target = match self.open_wish(node) {
+            Some(wish) if absent(node, &wish).is_empty() => wish,
+            _ => placement(node, &list.target().layout),
+        };
+        if !target.is(list.target()) {
+            return Some(list.towards(&target));
         }
+        (node.is_changing() && unmoved(node).is_empty()).then(|| list.ended())
     }
 
     fn report(&mut self, node: &mut Node) {
@@ -319,8 +326,35 @@ pub(super) fn agree(node: &Node, proposal: Option<&List>, holds: impl Fn(&Vote) 
     2 * count > voters.len() || planted!(node.config, ListWithoutMajority) && count > 0
 }
 
-/// Returns the members without which requests would fail as soon as the change begins.
+/// Returns a layout with the N of this node if all its members are set to that, and are that many.
+/// Otherwise N stays.
+fn placement(node: &Node, layout: &Layout) -> Placement {
+    let is_agreed = node.has_other_copies()
+        && layout.members().len() >= node.config.copies.count()
+        && set_otherwise(node, layout).is_empty();
+    let counts = match is_agreed {
+        true => node.config.copies.counts(),
+        false => node.list.target().counts,
+    };
+    let layout = layout.clone();
+    Placement { layout, counts }
+}
+
+/// Returns the members that have not told this node that they are set to its N.
+fn set_otherwise(node: &Node, layout: &Layout) -> BTreeSet<NodeId> {
+    let own = Some(node.config.copies.counts().copies);
+    let agrees =
+        |id| id == node.config.id || node.peers.get(&id).is_some_and(|it| it.copies == own);
+    let members = layout.members().iter().copied();
+    members.filter(|id| !agrees(*id)).collect()
+}
+
+/// Returns the members without which requests would fail as soon as the change begins. A layout
+/// that is too small for the present N waits until its members are set to the lower one.
 fn absent(node: &Node, wish: &Placement) -> BTreeSet<NodeId> {
+    if !wish.has_all_copies() {
+        return set_otherwise(node, &wish.layout);
+    }
     let is_there = |id| {
         let key = node.peers.get(&id).and_then(|peer| peer.key);
         node.reaches(id) || key.is_some_and(|key| key == 0 || key == node.list.key)

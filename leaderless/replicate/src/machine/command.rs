@@ -105,6 +105,9 @@ pub struct Status {
     pub layout: Option<Layout>,
     /// The layout from which the data is moving, until the change has ended.
     pub moving_from: Option<Layout>,
+    /// The N of the list, or during a change the new one. It follows the settings once all members
+    /// have the same N, and are that many.
+    pub copies: usize,
     /// Whether the change that this node was asked for has yet to begin or to end.
     pub is_asking: bool,
     /// The reason why this node has given up that change.
@@ -130,7 +133,7 @@ pub struct Status {
     pub partitions: usize,
     /// Those of them that may still lack writes after a start or a change of the layout.
     pub filling: usize,
-    /// The peers for which those partitions, or a change of the members, wait.
+    /// The peers for which those partitions, or a change of the members or of N, wait.
     pub awaited: Vec<NodeId>,
     /// The comparisons of a partition with a peer that are waiting or running.
     pub comparisons: usize,

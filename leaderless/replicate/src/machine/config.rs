@@ -55,8 +55,9 @@ impl Config {
     /// Returns the default settings.
     ///
     /// Nodes with empty disks and the same `layout` found a cluster, or join the one that lists
-    /// them. From then on they use the list on their disks. A start with another layout or N than
-    /// the last one asks for that change, unless the cluster has had the layout before.
+    /// them. From then on they use the list on their disks. A start with another layout than the
+    /// last one asks for that change, unless the cluster has had the layout before. N changes once
+    /// all members are set to the same.
     ///
     /// **`random` must be new at every start**, for example from
     /// [`entropy`](synod_core::machine::entropy). The names of writes derive from it, and two

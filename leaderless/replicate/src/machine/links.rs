@@ -24,14 +24,17 @@ pub(super) struct Peer {
     pub(super) number: u64,
     pub(super) told: u64,
     pub(super) report: Option<Report>,
+    /// The N to which the peer is set, once its list has had another.
+    pub(super) copies: Option<u8>,
     /// The last summary of this node from before it knew the peer's present list and report.
     pub(super) since: u64,
     /// Whether the peer has sent its greeting.
     pub(super) has_greeted: bool,
-    /// Whether this node has sent its greeting, its hello, and its latest report.
+    /// Whether this node has sent its greeting, its hello, its latest report, and its N.
     pub(super) is_greeted: bool,
     pub(super) has_hello: bool,
     pub(super) has_report: bool,
+    pub(super) has_copies: bool,
     /// Whether the peer has turned out to be of another cluster after the greeting.
     pub(super) is_shut: bool,
 }
@@ -68,11 +71,13 @@ impl Peer {
             number: 0,
             told: 0,
             report: None,
+            copies: None,
             since,
             has_greeted: false,
             is_greeted: false,
             has_hello: false,
             has_report: false,
+            has_copies: false,
             is_shut: false,
         }
     }

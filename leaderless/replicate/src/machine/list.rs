@@ -150,6 +150,11 @@ impl Placement {
         self.digest() == other.digest()
     }
 
+    /// Returns whether this has the members of `layout`, with any N.
+    pub(super) fn has(&self, layout: &Layout) -> bool {
+        self.layout.digest() == layout.digest()
+    }
+
     pub(super) fn digest(&self) -> u64 {
         mix(self.layout.digest(), self.counts.copies.into())
     }

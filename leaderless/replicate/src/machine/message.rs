@@ -41,6 +41,8 @@ pub(super) enum Body {
     Members { list: Box<List>, is_related: bool },
     /// The durable state of the sender.
     Report { report: Box<Report> },
+    /// The N to which the sender is set, once its list has another. It travels alone.
+    Copies { count: u8 },
     /// An operator has accepted the loss of these partitions, under the list with this number.
     Loss { number: u64, partitions: Vec<u8> },
     /// The sender admits the receiver, and asks for its hello.
@@ -264,6 +266,13 @@ impl Encode for Message {
         BATCH.encode(out);
         self.bodies.encode(out);
     }
+
+    fn since_protocol(&self) -> u16 {
+        match self.bodies[..] {
+            [Body::Copies { .. }] => 8,
+            _ => 1,
+        }
+    }
 }
 
 impl Decode for Message {
@@ -347,5 +356,6 @@ synod_core::codec! {
         28 => Members { list via boxed, is_related },
         29 => Report { report via boxed },
         30 => Loss { number, partitions },
+        31 => Copies { count },
     };
 }

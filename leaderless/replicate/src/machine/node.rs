@@ -190,6 +190,11 @@ impl Node {
         self.list.next.is_some()
     }
 
+    /// Returns whether this node is set to another N than its list has.
+    pub(super) fn has_other_copies(&self) -> bool {
+        self.config.copies.count() != usize::from(self.list.target().counts.copies)
+    }
+
     /// Returns the report of a peer or of this node, if it is one under the present list.
     pub(super) fn report_of(&self, id: NodeId) -> Option<&Report> {
         let report = match id == self.config.id {
@@ -344,7 +349,14 @@ impl Node {
     pub(super) fn tell(&mut self, to: NodeId, body: Body) {
         if self.links.contains_key(&to) {
             self.send(to, body);
-        } else if let Some(peer) = self.peers.get(&to) {
+        } else {
+            self.send_alone(to, body);
+        }
+    }
+
+    /// Sends such a body in a message of its own, which may overtake the queue of the link.
+    pub(super) fn send_alone(&mut self, to: NodeId, body: Body) {
+        if let Some(peer) = self.peers.get(&to) {
             self.outbox.send_now(Envelope {
                 from: self.config.id,
                 to,

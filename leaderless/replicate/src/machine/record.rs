@@ -62,7 +62,7 @@ pub(super) enum Change {
     Vote { vote: Vote },
     /// The partitions that this disk has not had yet, or has given away.
     Blank { partitions: Vec<u8> },
-    /// The digest of the layout and the N of the settings, once the node has acted on them.
+    /// The digest of the layout and the N of the settings, once the node has acted on that layout.
     Settings { settings: (u64, u8) },
     /// A checkpoint begins.
     Checkpoint,

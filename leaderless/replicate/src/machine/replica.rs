@@ -153,6 +153,12 @@ impl Replica {
                     false => self.repair.on_report(node, from, *report),
                 }
             }
+            Body::Copies { count } => {
+                node.is_stirred = true;
+                if let Some(peer) = node.peers.get_mut(&from) {
+                    peer.copies = Some(count);
+                }
+            }
             Body::Loss { number, partitions } => self.on_loss(number, &partitions),
             // The peer may have answered before it had fetched the data of this node's list.
             Body::Peeked { .. } | Body::Listed { .. }

@@ -69,8 +69,9 @@ impl ServerBuilder {
         self
     }
 
-    /// Sets N, W and R. Default: 3, 2 and 2. The founders need the same N. A later start with
-    /// another N than the last one asks the cluster to change to it.
+    /// Sets N, W and R. Default: 3, 2 and 2. The founders need the same N. Later, the cluster
+    /// changes to an N once all members are set to it, and are that many. A node reports that it is
+    /// set to another N than the cluster has, and stays [ready](Server::ready).
     pub fn copies(self, copies: Copies) -> Self {
         Self { copies, ..self }
     }

@@ -120,6 +120,13 @@ impl Members {
         let (count, lost) = (self.layout.members().len(), status.lost);
         let few = (status.list == 0 && count < copies)
             .then(|| format!("N is {copies}, and the members are only {count}"));
+        let other_copies = (status.copies != copies).then(|| {
+            format!(
+                "this node is set to N = {copies}, and the cluster keeps N = {} until it has at \
+                 least {copies} members that are all set to {copies}",
+                status.copies
+            )
+        });
         let unlisted = (!status.is_listed && status.strangers.is_empty()).then(|| match status {
             Status { list: 0, .. } => {
                 "the cluster does not list this node; `change_members` on a member adds it".into()
@@ -148,7 +155,7 @@ impl Members {
         ];
         let lists = lists.into_iter().filter(|(_, nodes)| !nodes.is_empty());
         let lists = lists.map(|(what, nodes)| format!("{what} {}", self.names.list(nodes)));
-        [few, unlisted, lost]
+        [few, other_copies, unlisted, lost]
             .into_iter()
             .flatten()
             .chain(lists)

@@ -3,6 +3,7 @@
 mod admission;
 mod bad_input;
 mod checkpoints;
+mod copies;
 mod durability;
 mod exploration;
 mod formats;

@@ -271,6 +271,25 @@ async fn a_refusal_reaches_the_caller_and_leaves_the_node_ready() {
 }
 
 #[tokio::test]
+async fn a_node_is_ready_and_reports_the_n_of_its_cluster_until_that_is_its_own() {
+    let capture = Capture::start();
+    let root = tempdir().unwrap();
+    let a = single("a").start(root.path().join("a")).await.unwrap();
+    a.values().overwrite("k", "v").await.unwrap();
+    a.shutdown().await.unwrap();
+
+    let start = async |name| node(name).start(root.path().join(name)).await.unwrap();
+    let (a, b, c) = (start("a").await, start("b").await, start("c").await);
+    a.ready(LIMIT).await.unwrap();
+    until(async || capture.count("is set to N = 3, and the cluster keeps N = 1") > 0).await;
+    join(&[("a", &a), ("b", &b), ("c", &c)]).await;
+    for server in [&a, &b, &c] {
+        until(async || status(server).await.keys == 1).await;
+        assert_eq!(status(server).await.copies, 3);
+    }
+}
+
+#[tokio::test]
 async fn a_caller_gets_the_outcome_of_its_own_change_and_only_at_its_end() {
     let root = tempdir().unwrap();
     let start = async |name| {

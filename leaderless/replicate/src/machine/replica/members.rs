@@ -48,8 +48,9 @@ impl Replica {
             list: list.number,
             layout: list.is_founded().then(|| list.target().layout.clone()),
             moving_from: node.is_changing().then(|| list.current.layout.clone()),
+            copies: list.target().counts.copies.into(),
             is_asking: (self.changes.wish.as_ref())
-                .is_some_and(|wish| list.is_founded() || !wish.is(&list.current)),
+                .is_some_and(|wish| list.is_founded() || !list.current.has(wish)),
             refusal: self.changes.refusal,
             is_listed: list.lists(id) && (list.is_founded() || !node.is_outside()),
             may_stop: is_known && !list.lists(id) && handing_over == 0,

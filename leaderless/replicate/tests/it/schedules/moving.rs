@@ -363,32 +363,3 @@ fn the_removal_of_one_dead_node_lets_all_others_fill() {
         assert_eq!([1, 2, 3, 5].map(|id| shop.status(id).filling), [0; 4]);
     }
 }
-
-#[test]
-fn no_read_misses_a_write_during_a_rolling_restart_with_another_n() {
-    for (before, after) in [(1, 3), (3, 1), (3, 2)] {
-        let mut shop = Shop::with(4, Copies::majority(before).unwrap(), |config| config);
-        let mut written = Vec::from_iter(keys(8));
-        for key in &written {
-            shop.create(1, key, "a");
-        }
-        shop.protocol.copies = Copies::majority(after).unwrap();
-        for id in 1..=4 {
-            shop.crash(id);
-            shop.restart(id);
-            // Node 1 has the new N from the first restart on, and node 4 only after the last.
-            for via in [1, 4] {
-                let key = format!("after {id} via {via}");
-                shop.create(via, &key, "a");
-                assert_eq!(texts(&shop.read(5 - via, &key)), ["a"]);
-                written.push(key);
-            }
-        }
-        shop.run(ROUNDS);
-        let partitions = (1..=4).map(|id| shop.status(id).partitions);
-        assert_eq!(partitions.sum::<usize>(), 256 * after);
-        for key in &written {
-            assert_eq!(texts(&shop.read(2, key)), ["a"], "{key}");
-        }
-    }
-}
