@@ -3,6 +3,7 @@
 mod builder;
 mod error;
 mod exposure;
+mod given;
 mod members;
 mod tasks;
 
@@ -24,6 +25,7 @@ use crate::{layout::Layout, values::Values};
 pub use builder::ServerBuilder;
 pub use error::ServerError;
 use exposure::Exposure;
+use given::Given;
 pub use members::Members;
 use tasks::INTERVAL;
 
@@ -91,8 +93,8 @@ pub struct Server {
     copies: usize,
     exposure: Exposure,
     machine: MachineHandle<Replica>,
-    /// The members of the builder or of the last call, and those that the node dials.
-    members: watch::Sender<Members>,
+    given: watch::Sender<Given>,
+    /// The members that the node dials.
     book: watch::Receiver<Members>,
     /// Whether `ready` has yet to report the outcome of `set_members`.
     has_asked: AtomicBool,
@@ -122,15 +124,17 @@ impl Server {
 
     /// Returns the members that this node has stored, during a change the new ones. Returns `None`
     /// until the node has founded or joined a cluster, and after it has stopped.
+    ///
+    /// A node [at other addresses](ServerBuilder::members) omits those that it has forgotten.
     pub async fn members(&self) -> Option<Members> {
         let layout = self.values().status().await.ok()?.layout?;
-        Some(self.members.borrow().of(&layout))
+        Some(self.given.borrow().members_of(&layout))
     }
 
     /// Returns the name for an id in a [`Status`], also before the node has joined a cluster. The
     /// id stands for a node that no list has named, or one that this node has only just received.
     pub fn name(&self, id: NodeId) -> String {
-        let given = self.members.borrow().name(id).map(String::from);
+        let given = self.given.borrow().latest.name(id).map(String::from);
         given.unwrap_or_else(|| self.book.borrow().names.of(id))
     }
 
@@ -166,7 +170,7 @@ impl Server {
             return Ok(());
         }
         // The refusal in the status belongs to the last call.
-        let is_last = self.members.borrow().layout.digest() == wanted;
+        let is_last = self.given.borrow().latest.layout.digest() == wanted;
         let own = status.refusal.filter(|_| is_last);
         status.refusal = own.or(Some(ChangeError::Overtaken));
         refusal(&status)
@@ -207,7 +211,7 @@ impl Server {
         let has_asked = self.has_asked.load(Relaxed);
         let is_refused = |status: &Status| has_asked && status.refusal.is_some();
         let is_ready = |status: &Status| {
-            let count = self.members.borrow().layout.members().len();
+            let count = self.given.borrow().latest.layout.members().len();
             let serves = status.is_listed && (status.list > 0 || count >= self.copies);
             // A node that is being removed has nothing to get ready for.
             let has_left = has_asked && status.may_stop;
@@ -276,10 +280,10 @@ impl Server {
 
     fn place(&self, members: Members) {
         // Under the lock of the channel, so that concurrent calls leave one list and its layout.
-        self.members.send_modify(|current| {
+        self.given.send_modify(|given| {
             let place = Command::Place(members.layout.clone());
             drop(Calls::call(&self.machine, place));
-            *current = members;
+            given.replace(members);
         });
     }
 
@@ -295,7 +299,7 @@ impl Server {
                 Ok(status) if holds(&status) => return Ok(status),
                 Ok(_) if clock.now() < deadline => tokio::time::sleep(INTERVAL / 100).await,
                 Ok(status) => {
-                    let book = self.members.borrow().book(&status);
+                    let book = self.given.borrow().book(&status);
                     let why = book.complaint(&status, self.copies);
                     let Status {
                         partitions,

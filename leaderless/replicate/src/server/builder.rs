@@ -15,7 +15,7 @@ use synod_node::{Driver, Environment, Limits, clock::TokioClock};
 use tokio::{sync::watch, task::JoinSet};
 
 use super::tasks::{INTERVAL, follow_members, refusal, report};
-use super::{Exposure, Members, Server, ServerError};
+use super::{Exposure, Given, Members, Server, ServerError};
 use crate::error::Names;
 use crate::machine::{Config, MAX_ENTRY_BYTES, Replica};
 use crate::{copies::Copies, layout::Layout, values::Values};
@@ -59,6 +59,9 @@ impl ServerBuilder {
     ///
     /// A node that has a cluster uses its stored list, with the addresses of this one. Only a list
     /// that is new both to this node and to the cluster asks for a change, as `set_members` does.
+    ///
+    /// If all addresses differ from the stored ones, the node forgets those, and calls only the
+    /// listed members. So a copy of a directory does not reach the cluster that it came from.
     pub fn members(self, members: Members) -> Self {
         Self { members, ..self }
     }
@@ -180,7 +183,7 @@ impl ServerBuilder {
         };
         let (driver, machine, _) = Driver::new(replica, environment, Limits::default());
 
-        let (members, given) = watch::channel(self.members);
+        let (given, lists) = watch::channel(Given::new(self.members));
         let mut helpers = JoinSet::from_iter([connections]);
         let values = Values::new(machine.clone());
         helpers.spawn(report(
@@ -194,7 +197,7 @@ impl ServerBuilder {
         let follow = follow_members(
             transport,
             values,
-            given,
+            lists,
             publish,
             exposure.clone(),
             task.clone(),
@@ -214,7 +217,7 @@ impl ServerBuilder {
             copies,
             exposure,
             machine,
-            members,
+            given,
             book,
             has_asked: AtomicBool::new(false),
             was_ready: AtomicBool::new(false),

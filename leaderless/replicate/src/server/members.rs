@@ -76,7 +76,7 @@ impl Members {
         all.filter_map(|(id, address)| Some((self.name(*id)?, address.as_str())))
     }
 
-    fn new(addresses: BTreeMap<NodeId, String>, names: Names, layout: Layout) -> Self {
+    pub(super) fn new(addresses: BTreeMap<NodeId, String>, names: Names, layout: Layout) -> Self {
         let layout = layout.with_coordinators(addresses.keys().copied());
         let mut members = Self {
             addresses,
@@ -86,33 +86,6 @@ impl Members {
         let items = members.iter().map(|(name, at)| format!("{name}={at},"));
         members.layout.addresses = String::from_iter(items).into();
         members
-    }
-
-    /// Returns the members of a stored layout. The addresses of this list come first, since they
-    /// may be newer, or hold only on this node.
-    pub(super) fn of(&self, layout: &Layout) -> Self {
-        let (mut addresses, mut names) = (BTreeMap::new(), self.names.clone());
-        for (name, address) in layout.addresses.split(',').filter_map(parse) {
-            names.0.insert(Self::id(name), name.into());
-            addresses.insert(Self::id(name), address);
-        }
-        let own = self.addresses.iter().filter(|(id, _)| layout.lists(**id));
-        addresses.extend(own.map(|(id, address)| (*id, address.clone())));
-        Self::new(addresses, names, layout.clone())
-    }
-
-    /// Returns the nodes that a node dials, with the names of all that it may mention.
-    pub(super) fn book(&self, status: &Status) -> Self {
-        let mut book = self.clone();
-        if status.list > 0 && !status.is_asking {
-            book.addresses.clear();
-        }
-        for layout in status.moving_from.iter().chain(&status.layout) {
-            let stored = self.of(layout);
-            book.names.0.extend(stored.names.0);
-            book.addresses.extend(stored.addresses);
-        }
-        book
     }
 
     /// Returns what keeps a node from being healthy, or `None`.
@@ -185,6 +158,11 @@ impl FromStr for Members {
         let layout = Layout::new(addresses.keys().copied())?;
         Ok(Self::new(addresses, names, layout))
     }
+}
+
+/// Returns the names and addresses that a layout carries.
+pub(super) fn stored_addresses(layout: &Layout) -> impl Iterator<Item = (&str, String)> {
+    layout.addresses.split(',').filter_map(parse)
 }
 
 fn parse(item: &str) -> Option<(&str, String)> {

@@ -10,10 +10,11 @@ use synod_core::machine::labels::Labels;
 use synod_core::{Clock as _, LogStorage};
 use synod_monitor::Task;
 use synod_node::clock::TokioClock;
+use synod_node::relocation;
 use synod_node::stream::{HandshakeError, Refusal, StreamTransport, TransportEvent};
 use tokio::sync::watch;
 
-use super::{exposure::Exposure, members::Members};
+use super::{exposure::Exposure, given::Given, members::Members};
 use crate::{machine::Message, values::Values};
 
 /// The time between two keepalives, and between two reports. Three silent intervals end a link.
@@ -24,13 +25,14 @@ pub(super) const INTERVAL: Duration = Duration::from_secs(1);
 pub(super) async fn follow_members(
     links: StreamTransport<Message>,
     values: Values,
-    mut given: watch::Receiver<Members>,
+    mut given: watch::Receiver<Given>,
     book: watch::Sender<Members>,
     exposure: Exposure,
     task: Arc<Task>,
 ) {
     let clock = TokioClock::new();
     let mut known = BTreeMap::new();
+    let mut has_told = false;
     loop {
         // The status then follows the command that came with these members.
         let members = given.borrow_and_update().clone();
@@ -45,6 +47,10 @@ pub(super) async fn follow_members(
             book.borrow().addresses.clone()
         };
         let now = clock.now();
+        if !has_told && members.forgets_member(&status) {
+            has_told = true;
+            task.incident(now, "relocated", relocation::NOTICE);
+        }
         for (id, address) in &addresses {
             let former = known.insert(*id, (address.clone(), now));
             if former.is_some_and(|(former, _)| former == *address) {

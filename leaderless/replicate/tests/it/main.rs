@@ -6,6 +6,7 @@ mod committed;
 mod exposure;
 mod register;
 mod released;
+mod relocation;
 mod schedules;
 mod server;
 mod simulation;

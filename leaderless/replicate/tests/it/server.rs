@@ -54,7 +54,7 @@ pub(crate) async fn until(mut holds: impl AsyncFnMut() -> bool) {
     tokio::time::timeout(LIMIT, wait).await.unwrap();
 }
 
-async fn status(server: &Server) -> Status {
+pub(crate) async fn status(server: &Server) -> Status {
     server.values().status().await.unwrap()
 }
 

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 use synod_core::{LogIndex, NodeId, Status};
 use synod_node::backup::GAP_MIN;
+pub(super) use synod_node::relocation::is_unspecified;
 
 use super::lineage::Lineage;
 use crate::addresses::{parse_address, parse_name};
@@ -216,9 +217,4 @@ impl View {
     pub(crate) fn has_members_of(&self, other: &Self) -> bool {
         (&self.voters, &self.learners) == (&other.voters, &other.learners)
     }
-}
-
-pub(super) fn is_unspecified(address: &str) -> bool {
-    let address = address.parse::<std::net::SocketAddr>();
-    address.is_ok_and(|address| address.ip().is_unspecified())
 }

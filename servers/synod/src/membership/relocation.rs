@@ -1,10 +1,8 @@
 //! A directory that starts among other addresses than those that it knows.
-//!
-//! Either the whole cluster has moved, or the directory is a copy for staging or for a drill. A
-//! moved cluster needs only its new list. A copy must not call the cluster that it came from. So
-//! the node forgets the stored addresses in both cases, and need not tell the two apart.
+//! [`synod_node::relocation`] has the rule.
 
-use super::announcement::is_unspecified;
+use synod_node::relocation::is_relocated;
+
 use super::{Contact, Setup, Volume};
 
 /// The address of a member that the list lacks. No node dials it.
@@ -31,13 +29,7 @@ impl Setup {
             None => known.extend(contacts().flat_map(|it| &it.former)),
         }
 
-        // A node of any cluster may list itself as `0.0.0.0`, so that address shows nothing.
-        let mut telling = self.peers.values().filter(|it| !is_unspecified(it));
-        let has_changed = match &stored.listed {
-            Some(listed) => *listed != self.listed(),
-            None => telling.clone().next().is_some(),
-        };
-        if !has_changed || telling.any(|it| known.contains(&it)) {
+        if !is_relocated(&self.listed(), stored.listed.as_deref(), &known) {
             return false;
         }
 

@@ -122,9 +122,7 @@ impl Opened {
         settings.id = lifecycle.id();
         // Before the file `members` has the new list, after which a restart would keep the book.
         let book = if lifecycle.is_relocated {
-            let text = "has only new addresses in its list, so it forgets the stored ones, as a \
-                        copy must; a member that has moved needs one present address of a peer";
-            settings.report(&Event::Notice(text.into()));
+            settings.report(&Event::Notice(synod_node::relocation::NOTICE.into()));
             let cleared = runtime.unblock(move || book.update(Entries::clear).map(|()| book));
             (cleared.await).map_err(|error| StartError::directory(&settings.data, error))?
         } else {
