@@ -20,7 +20,7 @@
 // - `key_value` is a log on the application's key-value store.
 // - `stream`, `tls` and `multiplex` are the transports, and `clock` has the clocks of runtimes.
 // - `datagram` makes streams and links of plain messages.
-// - `relocation` has a rule that the servers of `synod` and `synod-replicate` share.
+// - `init` and `relocation` have rules that the servers of `synod` and `synod-replicate` share.
 //
 // `driver`, `handle`, `service`, `stream` and `multiplex` depend on no runtime. After each write,
 // `service/budget.rs` compares the free space with the next snapshot's need. It gives the log an
@@ -38,6 +38,8 @@ mod debug;
 pub mod driver;
 mod error;
 pub mod handle;
+#[doc(hidden)]
+pub mod init;
 pub mod key_value;
 mod mailbox;
 pub mod multiplex;

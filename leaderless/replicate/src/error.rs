@@ -117,6 +117,8 @@ pub struct Missing {
     pub has_stopped: bool,
     /// Whether the coordinator's peers belong to a cluster that has not admitted it.
     pub is_outside: bool,
+    /// Whether the coordinator is empty, and founds a cluster only at the command of an operator.
+    pub waits_for_init: bool,
     /// The names of nodes, for the message.
     pub(crate) names: Names,
 }
@@ -241,6 +243,8 @@ impl fmt::Display for Missing {
             parts.push(
                 "their cluster does not list this node, or is another of the same name".into(),
             );
+        } else if self.waits_for_init {
+            parts.push("this node is empty, and waits for its cluster or for `init`".into());
         }
         if parts.is_empty() {
             parts.push("the write is on none of them, and not all members can be asked".into());

@@ -4,11 +4,13 @@ mod builder;
 mod error;
 mod exposure;
 mod given;
+mod init;
 mod members;
 mod tasks;
 
 use alloc::string::String;
 use alloc::sync::{Arc, Weak};
+use core::fmt::Display;
 use core::net::SocketAddr;
 use core::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use core::time::Duration;
@@ -43,7 +45,8 @@ use tasks::INTERVAL;
 ///         .trusted_network(true) // or TLS, with `security`
 ///         .start("/var/lib/shop")
 ///         .await?;
-///     server.ready(Duration::from_secs(30)).await?;
+///     // For a new cluster, run `touch /var/lib/shop/init` on one node now.
+///     server.ready(Duration::from_secs(300)).await?;
 ///     let carts = server.values();
 ///     let cart = carts.read("cart-7").await?;
 ///     carts.write("cart-7", "milk", cart.seen()).await?;
@@ -138,6 +141,24 @@ impl Server {
         given.unwrap_or_else(|| self.book.borrow().names.of(id))
     }
 
+    /// Creates the cluster of nodes that [wait for this command](ServerBuilder::wait_for_init). One
+    /// founder suffices. If the node meets a cluster that lists it, it joins that instead.
+    ///
+    /// **Call this only when an operator asks for it, and never at each start.** After the loss of
+    /// all volumes, such a program would create an empty cluster.
+    ///
+    /// # Errors
+    ///
+    /// [`ServerError::Exists`] if the node has a cluster. [`ServerError::Waiting`] if a founder is
+    /// still absent after `limit`. The command then ends.
+    pub async fn init(&self, limit: Duration) -> Result<(), ServerError> {
+        if self.members().await.is_some() {
+            return Err(ServerError::Exists);
+        }
+        drop(Calls::call(&self.machine, Command::Init(limit)));
+        self.wait_until(limit, |it| it.list > 0).await.map(drop)
+    }
+
     /// Changes the members of the cluster, and waits until the data has moved. One member suffices,
     /// and the same call on others does no harm.
     ///
@@ -184,10 +205,7 @@ impl Server {
         let checked = self.exposure.check(members.addresses.values());
         drop(self.invalid.send_replace(checked.clone()));
         if let Err(why) = checked {
-            if let Some(task) = self.reports.upgrade() {
-                task.incident(TokioClock::new().now(), "refused_change", why);
-            }
-            return;
+            return self.incident("refused_change", why);
         }
         self.place(members);
         self.has_asked.store(true, Relaxed);
@@ -195,7 +213,7 @@ impl Server {
 
     /// Waits until the cluster lists this node, and the node has [filled](Status::filling) its
     /// partitions. With an empty directory and 3/2/2, that needs both other replicas of each.
-    /// Earlier requests may time out.
+    /// Earlier requests may time out. A new cluster may also need [`init`](Self::init).
     ///
     /// After [`set_members`](Self::set_members) on this node, it also waits for the end of that
     /// change.
@@ -212,7 +230,8 @@ impl Server {
         let is_refused = |status: &Status| has_asked && status.refusal.is_some();
         let is_ready = |status: &Status| {
             let count = self.given.borrow().latest.layout.members().len();
-            let serves = status.is_listed && (status.list > 0 || count >= self.copies);
+            let may_found = count >= self.copies && !status.waits_for_init;
+            let serves = status.is_listed && (status.list > 0 || may_found);
             // A node that is being removed has nothing to get ready for.
             let has_left = has_asked && status.may_stop;
             (serves || has_left) && status.filling == 0 && !(has_asked && status.is_asking)
@@ -278,7 +297,18 @@ impl Server {
         result.ok().flatten().ok_or(ServerError::Stopped)?
     }
 
+    fn incident(&self, kind: &'static str, cause: impl Display) {
+        if let Some(task) = self.reports.upgrade() {
+            task.incident(TokioClock::new().now(), kind, cause);
+        }
+    }
+
     fn place(&self, members: Members) {
+        // A node behind a proxy listens on loopback, and only this list shows where it runs. A
+        // command that ends at once leaves it waiting for the next one.
+        if self.exposure.waits_for_init(&members) {
+            drop(Calls::call(&self.machine, Command::Init(Duration::ZERO)));
+        }
         // Under the lock of the channel, so that concurrent calls leave one list and its layout.
         self.given.send_modify(|given| {
             let place = Command::Place(members.layout.clone());

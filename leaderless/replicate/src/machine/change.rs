@@ -69,8 +69,8 @@ pub(super) struct Changes {
     /// Whether a list has had the wish as its target.
     has_begun: bool,
     pub(super) refusal: Option<ChangeError>,
-    /// Whether a request has come. A single node founds no cluster before, since it may yet get
-    /// the list of a larger one.
+    /// Whether a request or an `Init` has come. A single node founds no cluster before, since it
+    /// may yet get the list of a larger one.
     pub(super) is_used: bool,
     /// The digest of the layout and the N with which this process has started.
     settings: (u64, u8),
@@ -164,7 +164,7 @@ impl Changes {
             return Some(List::clone(list));
         }
         self.review_wish(node, &vote);
-        self.propose(node, &mut vote);
+        self.propose(node, now, &mut vote);
         if vote != node.stored.vote {
             node.record(Change::Vote { vote });
             node.is_stirred = true;
@@ -242,7 +242,7 @@ impl Changes {
     }
 
     /// Begins a ballot or makes its proposal, if this node knows of a list that should follow.
-    fn propose(&mut self, node: &Node, vote: &mut Vote) {
+    fn propose(&mut self, node: &Node, now: Instant, vote: &mut Vote) {
         let ballot = vote.promised;
         let is_own = self.ballot == Some(ballot);
         let may_go_on = match is_own {
@@ -253,7 +253,7 @@ impl Changes {
             return;
         }
         let known = vote.proposal.as_ref().map(|it| it.list.clone());
-        let Some(list) = known.or_else(|| self.successor(node).map(Box::new)) else {
+        let Some(list) = known.or_else(|| self.successor(node, now).map(Box::new)) else {
             return;
         };
         if is_own {
@@ -268,8 +268,13 @@ impl Changes {
         }
     }
 
-    fn successor(&self, node: &Node) -> Option<List> {
+    fn successor(&self, node: &Node, now: Instant) -> Option<List> {
         let list = Some(&node.list).filter(|it| it.number < u64::MAX)?;
+        // Empty nodes cannot tell a first start from the loss of all volumes. The command is
+        // neither stored nor passed on, so it cannot found a later cluster.
+        if node.waits_for_init() && node.founds_until <= Some(now) {
+            return None;
+        }
         if !list.is_founded() {
             let (layout, target) = (&list.current.layout, list.current.digest());
             let has_same = |id: &NodeId| node.report_of(*id).is_some_and(|it| it.target == target);

@@ -2,6 +2,7 @@
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
+use core::time::Duration;
 
 use bytes::Bytes;
 use synod_core::NodeId;
@@ -27,6 +28,9 @@ pub enum Command {
     ///
     /// On a node that has no cluster yet, this replaces the layout of the settings.
     Place(Layout),
+    /// Lets this node found a cluster if all founders are present within this time. Afterwards it
+    /// [waits](super::Config::wait_for_init) for the next such command. One founder suffices.
+    Init(Duration),
     /// Gives up the [lost](Status::lost) partitions, and the replicas without a link for which a
     /// change of the members waits.
     AcceptLoss,
@@ -112,6 +116,8 @@ pub struct Status {
     pub is_asking: bool,
     /// The reason why this node has given up that change.
     pub refusal: Option<ChangeError>,
+    /// Whether this node is empty, and founds a cluster only at the command of an operator.
+    pub waits_for_init: bool,
     /// Whether the list names this node. A new node waits until a member asks for that.
     pub is_listed: bool,
     /// Whether this node was removed, has handed over all data, and may be switched off for good.

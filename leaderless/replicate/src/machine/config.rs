@@ -17,6 +17,7 @@ pub struct Config {
     pub(super) copies: Copies,
     pub(super) layout: Layout,
     pub(super) random: u64,
+    pub(super) waits_for_init: bool,
     pub(super) timeout: Duration,
     pub(super) compare_every: Duration,
     pub(super) repair_bytes_per_second: NonZeroU64,
@@ -69,6 +70,7 @@ impl Config {
             copies,
             layout,
             random,
+            waits_for_init: false,
             timeout: Duration::from_secs(2),
             compare_every: Duration::from_secs(5),
             repair_bytes_per_second: NonZeroU64::new(16 << 20).expect("it is not 0"),
@@ -82,6 +84,13 @@ impl Config {
     /// Sets the cluster, so that the node refuses the storage of another. Default: 0.
     pub const fn cluster(mut self, cluster: ClusterId) -> Self {
         self.cluster = cluster;
+        self
+    }
+
+    /// Sets whether an empty node founds a cluster only at [`Command::Init`](super::Command::Init).
+    /// Default: `false`, since the machine knows no addresses. A `Server` waits beyond loopback.
+    pub const fn wait_for_init(mut self, waits: bool) -> Self {
+        self.waits_for_init = waits;
         self
     }
 

@@ -85,6 +85,9 @@ pub(super) struct Node {
     pub(super) summaries: u64,
     /// The time until which a replica that is filling waits for all members.
     pub(super) waits_until: Option<Instant>,
+    /// The end of an operator's command to found a cluster. It is in the past while the node waits
+    /// for one, and `None` if the node needs none.
+    pub(super) founds_until: Option<Instant>,
 }
 
 /// A layout with the quorums that this node uses in it.
@@ -137,6 +140,7 @@ impl Node {
             summaries: 0,
             gaps: Vector::default(),
             waits_until: None,
+            founds_until: config.waits_for_init.then(Instant::default),
             backlog: BTreeMap::new(),
             config,
             stored,
@@ -246,6 +250,12 @@ impl Node {
     /// Returns whether a node without a stored list belongs to a cluster that began without one.
     pub(super) fn has_past(&self) -> bool {
         self.stored.blank.len() < 256 || !self.links.is_empty()
+    }
+
+    /// Returns whether this node founds a cluster only at the command of an operator. Nodes with a
+    /// past need none, since their volumes are evidently there.
+    pub(super) fn waits_for_init(&self) -> bool {
+        self.founds_until.is_some() && !self.list.is_founded() && !self.has_past()
     }
 
     /// Returns whether a peer has the key of a cluster, and this node has another or none.

@@ -310,6 +310,12 @@ impl Machine for Replica {
                 self.follow_members(now);
                 self.node.outbox.event_now(self.report(ticket));
             }
+            Command::Init(limit) => {
+                self.node.founds_until = self.node.founds_until.max(Some(now + limit));
+                self.changes.is_used = true;
+                self.follow_members(now);
+                self.node.outbox.event_now(self.report(ticket));
+            }
             Command::AcceptLoss => {
                 self.accept_loss();
                 self.node.outbox.event_now(self.report(ticket));
@@ -397,7 +403,7 @@ impl Ticketed for Replica {
     fn is_cleanup(command: &Command) -> bool {
         matches!(
             command,
-            Command::Place(_) | Command::AcceptLoss | Command::Status
+            Command::Place(_) | Command::Init(_) | Command::AcceptLoss | Command::Status
         )
     }
 

@@ -15,7 +15,7 @@ use synod_node::{Driver, Environment, Limits, clock::TokioClock};
 use tokio::{sync::watch, task::JoinSet};
 
 use super::tasks::{INTERVAL, follow_members, refusal, report};
-use super::{Exposure, Given, Members, Server, ServerError};
+use super::{Exposure, Given, Members, Server, ServerError, init};
 use crate::error::Names;
 use crate::machine::{Config, MAX_ENTRY_BYTES, Replica};
 use crate::{copies::Copies, layout::Layout, values::Values};
@@ -30,6 +30,7 @@ pub struct ServerBuilder {
     copies: Copies,
     security: Arc<dyn stream::Security>,
     trusts_network: bool,
+    waits_for_init: Option<bool>,
     configure: Box<dyn FnOnce(Config) -> Config + Send>,
 }
 
@@ -48,6 +49,7 @@ impl Server {
             copies: Copies::majority(3).expect("3 is in range"),
             security: Arc::new(stream::InsecurePlaintext),
             trusts_network: false,
+            waits_for_init: None,
             configure: Box::new(|config| config),
         }
     }
@@ -113,6 +115,17 @@ impl ServerBuilder {
         self
     }
 
+    /// Sets whether empty nodes create a cluster only at the command of an operator, so that
+    /// missing volumes lead to no new cluster. They join an existing cluster without it. Default:
+    /// `true`, unless all listed and listening addresses are on loopback.
+    ///
+    /// The command is an empty file `init` that you create in the directory of one founder while
+    /// it runs, or [`Server::init`]. A founder that does not wait founds the cluster for all.
+    pub const fn wait_for_init(mut self, waits: bool) -> Self {
+        self.waits_for_init = Some(waits);
+        self
+    }
+
     /// Changes time-outs and limits, as in `.configure(|config| config.max_bytes(8 << 30))`.
     pub fn configure(mut self, change: impl FnOnce(Config) -> Config + Send + 'static) -> Self {
         self.configure = Box::new(|config| change((self.configure)(config)));
@@ -128,17 +141,32 @@ impl ServerBuilder {
     pub async fn start(self, directory: impl Into<PathBuf>) -> Result<Server, ServerError> {
         self.check()?;
         let directory = directory.into();
-        let wal = tokio::task::spawn_blocking(|| Wal::open(directory, WalConfig::default()));
+        // This precedes the creation of the directory, for which an operator may wait.
+        let had_file = init::take_file(directory.clone()).await?;
+        let path = directory.clone();
+        let wal = tokio::task::spawn_blocking(|| Wal::open(path, WalConfig::default()));
         let (wal, _) = wal.await.map_err(|_| ServerError::Stopped)??;
-        self.start_on(Arc::new(wal)).await
+        let server = self.launch(Arc::new(wal), Some(directory)).await?;
+        if had_file {
+            server.incident("init", synod_node::init::TOO_EARLY);
+        }
+        Ok(server)
     }
 
-    /// Starts the node on another storage.
+    /// Starts the node on another storage. Such a node has no directory for the file `init`.
     ///
     /// # Errors
     ///
     /// As for [`start`](Self::start).
     pub async fn start_on(self, storage: Arc<dyn LogStorage>) -> Result<Server, ServerError> {
+        self.launch(storage, None).await
+    }
+
+    async fn launch(
+        self,
+        storage: Arc<dyn LogStorage>,
+        directory: Option<PathBuf>,
+    ) -> Result<Server, ServerError> {
         let exposure = self.check()?;
         let cluster = ClusterId(Members::id(&self.cluster).0);
         let id = Members::id(&self.name);
@@ -153,6 +181,7 @@ impl ServerBuilder {
         let storage = Journal::open(storage).await?;
         let random = synod_core::machine::entropy().ok_or(ServerError::Entropy)?;
         let config = Config::new(id, self.copies, self.members.layout.clone(), random);
+        let config = config.wait_for_init(exposure.waits_for_init(&self.members));
         let config = (self.configure)(config).cluster(cluster);
         let replica = Replica::new(config, storage.restore().await?, clock.now());
         let name = self.name.clone();
@@ -203,6 +232,14 @@ impl ServerBuilder {
             task.clone(),
         );
         helpers.spawn(follow);
+        if let Some(directory) = directory {
+            helpers.spawn(init::watch_file(
+                directory,
+                machine.clone(),
+                book.clone(),
+                task.clone(),
+            ));
+        }
         let reports = Arc::downgrade(&task);
         let (ended, end) = watch::channel(None);
         let run = async move {
@@ -240,6 +277,7 @@ impl ServerBuilder {
         let exposure = Exposure {
             port: port.ok_or_else(|| ServerError::Unlisted(self.name.clone()))?,
             is_protected: self.trusts_network || !self.security.is_insecure(),
+            waits_for_init: self.waits_for_init,
         };
         exposure.check(self.members.addresses.values())?;
         Ok(exposure)

@@ -43,6 +43,9 @@ pub enum ServerError {
     /// The directory is in use, damaged or full, or has the data of another kind of node.
     #[error(transparent)]
     Storage(#[from] synod_node::StorageError),
+    /// The file `init` in the directory cannot be deleted, for this reason.
+    #[error("{0}; delete it, and restart the node")]
+    InitFile(String),
     /// The directory belongs to another node or cluster, or a setting is out of range.
     #[error("{name} cannot start: {why}")]
     Settings {
@@ -60,6 +63,9 @@ pub enum ServerError {
     /// The node has given up the change of the members, for this reason. It still runs.
     #[error("the change of the members is refused: {0}")]
     Refused(String),
+    /// The node has founded or joined a cluster before the call of [`init`](super::Server::init).
+    #[error("the cluster exists already")]
+    Exists,
     /// The cluster has removed the node, which was ready before. It still runs.
     #[error("this node is removed; switch it off once `may_stop` in its status is true")]
     Removed,

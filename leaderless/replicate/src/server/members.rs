@@ -3,6 +3,7 @@
 use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::{String, ToString as _};
+use alloc::vec::Vec;
 use core::net::SocketAddr;
 use core::str::FromStr;
 
@@ -116,6 +117,15 @@ impl Members {
                  disk or a backup, or give up their data with `accept_loss`"
             )
         });
+        let init = (status.waits_for_init && status.is_listed).then(|| {
+            let command = "`touch init` in its directory, or `Server::init`";
+            format!("this node {}", synod_node::init::awaits(command))
+        });
+        // Before the founding, all partitions wait for all members.
+        let awaited = match status.waits_for_init {
+            true => &Vec::new(),
+            false => &status.awaited,
+        };
         let lists = [
             ("two processes run as", &status.duplicates),
             (
@@ -124,11 +134,11 @@ impl Members {
             ),
             ("no link to", &status.unreachable),
             ("another list or N on", &status.disagreeing),
-            ("partitions or a change wait for", &status.awaited),
+            ("partitions or a change wait for", awaited),
         ];
         let lists = lists.into_iter().filter(|(_, nodes)| !nodes.is_empty());
         let lists = lists.map(|(what, nodes)| format!("{what} {}", self.names.list(nodes)));
-        [few, other_copies, unlisted, lost]
+        [init, few, other_copies, unlisted, lost]
             .into_iter()
             .flatten()
             .chain(lists)

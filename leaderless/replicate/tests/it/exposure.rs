@@ -68,6 +68,7 @@ async fn a_node_serves_on_loopback_with_a_security_layer_or_on_a_trusted_network
     ] {
         let root = tempdir().unwrap();
         let server = node.start(root.path()).await.unwrap();
+        server.init(LIMIT).await.unwrap();
         server.ready(LIMIT).await.unwrap();
         server.shutdown().await.unwrap();
     }
@@ -104,7 +105,7 @@ async fn a_node_without_tls_dials_no_stored_member_beyond_loopback() {
     let start = async |name, is_trusted| {
         let node = Server::builder("stored", name).listen("127.0.0.1:0");
         let node = node.copies(Copies::majority(1).unwrap());
-        let node = node.trusted_network(is_trusted);
+        let node = node.trusted_network(is_trusted).wait_for_init(false);
         node.start(root.path().join(name)).await.unwrap()
     };
     let (c, d) = (start("c", true).await, start("d", true).await);

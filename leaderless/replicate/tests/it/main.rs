@@ -4,6 +4,7 @@
 mod campaign;
 mod committed;
 mod exposure;
+mod init;
 mod register;
 mod released;
 mod relocation;

@@ -7,6 +7,7 @@ mod copies;
 mod durability;
 mod exploration;
 mod formats;
+mod init;
 mod listing;
 mod members;
 mod moving;

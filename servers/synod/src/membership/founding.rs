@@ -22,10 +22,6 @@ use super::announcement::is_unspecified;
 use crate::addresses::Names;
 use crate::cause::Cause;
 
-/// The reason why a node waits although all founders are present and empty.
-const AWAITS_INIT: &str = "is empty, and waits for `synod-ctl init`: run that only for a new cluster. \
-     Otherwise check that its volume is mounted, and if all volumes are lost, restore a backup";
-
 /// The surveys of a waiting node.
 #[derive(Clone, Default)]
 pub(crate) struct Founding {
@@ -144,7 +140,9 @@ impl Founding {
             return Arrival::Wait(cause(text.into()));
         }
         match all_waiting(own, listed, answers) {
-            Ok(_) if own.waits_for_init() && !self.is_ordered => Arrival::Wait(AWAITS_INIT.into()),
+            Ok(_) if own.waits_for_init() && !self.is_ordered => {
+                Arrival::Wait(Cause::Other(synod_node::init::awaits("`synod-ctl init`")))
+            }
             Ok(_)
                 if answers
                     .values()

@@ -162,6 +162,7 @@ impl Operation {
         let mut missing = Missing {
             vacant: self.copies.count().saturating_sub(self.replicas.len()),
             is_outside: node.is_outside(),
+            waits_for_init: node.waits_for_init(),
             ..Missing::default()
         };
         match self.phase {

@@ -43,7 +43,10 @@ impl Replica {
             let differs = |report: &Report| report.target != list.target().digest();
             list.lists(**id) && node.report_of(**id).is_some_and(differs)
         }));
-        let unreachable = node.members.iter().filter(|id| !node.reaches(**id));
+        // Empty founders exchange their reports before they open a link.
+        let is_founder = |id| node.waits_for_init() && node.report_of(id).is_some();
+        let is_present = |id| node.reaches(id) || is_founder(id);
+        let unreachable = node.members.iter().filter(|id| !is_present(**id));
         Status {
             list: list.number,
             layout: list.is_founded().then(|| list.target().layout.clone()),
@@ -52,6 +55,7 @@ impl Replica {
             is_asking: (self.changes.wish.as_ref())
                 .is_some_and(|wish| list.is_founded() || !list.current.has(wish)),
             refusal: self.changes.refusal,
+            waits_for_init: node.waits_for_init(),
             is_listed: list.lists(id) && (list.is_founded() || !node.is_outside()),
             may_stop: is_known && !list.lists(id) && handing_over == 0,
             lost: node.lost.len(),

@@ -6,7 +6,7 @@ use super::moving::keys;
 use super::*;
 
 /// Returns three nodes as a release without lists has left them, with a value of "k".
-fn upgraded() -> Shop {
+pub(super) fn upgraded() -> Shop {
     let mut shop = Shop::new(3);
     shop.create(1, "k", "a");
     shop.run(ROUNDS);

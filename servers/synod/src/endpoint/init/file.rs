@@ -1,39 +1,20 @@
 //! The command to found a cluster as a file in the directory, for a node without a client port.
-//!
-//! The file counts only if it appears while the node waits, and the node deletes it before it acts.
-//! So neither a restart nor a copy of the directory repeats the command.
+//! [`synod_node::init`] has its rules.
 
-use std::time::Duration;
-use std::{fs, io};
+use std::io;
 
 use synod_core::Clock as _;
-use synod_store::system::remove_file;
+pub(crate) use synod_node::init::INIT_FILE;
+use synod_node::init::{self, INTERVAL, PATIENCE};
 use synod_time::timeout;
 
 use super::{Arrived, InitPort};
 use crate::files::DataDirectory;
 use crate::wire::Response;
 
-/// The name of the file.
-pub(crate) const INIT_FILE: &str = "init";
-
-/// The time between two looks for the file, and between two attempts to found.
-const INTERVAL: Duration = Duration::from_millis(500);
-
-/// How long the command waits for absent founders, as `synod-ctl init` does.
-const PATIENCE: Duration = Duration::from_secs(60);
-
-/// Deletes the file, and returns whether it was there. A file with content may be the
-/// application's, and stays. This blocks.
+/// Deletes the file, and returns whether it was there. This blocks.
 pub(crate) fn take_init_file(data: &DataDirectory) -> io::Result<bool> {
-    let Ok(path) = data.on_disk().map(|it| it.join(INIT_FILE)) else {
-        return Ok(false);
-    };
-    if !fs::metadata(&path).is_ok_and(|it| it.is_file() && it.len() == 0) {
-        return Ok(false);
-    }
-    let failed = |error| io::Error::other(format!("cannot delete {path:?}: {error}"));
-    remove_file(&path).map(|()| true).map_err(failed)
+    data.on_disk().map_or(Ok(false), init::take_file)
 }
 
 impl InitPort<'_> {
@@ -68,9 +49,7 @@ impl InitPort<'_> {
                 return;
             }
         };
-        (self.warn)(format!(
-            "has deleted the file `{INIT_FILE}`, and founded no cluster: {why}"
-        ));
+        (self.warn)(init::failed(why));
     }
 
     /// Pauses, and returns whether the node has not `arrived` meanwhile.

@@ -13,7 +13,7 @@ use super::checked::{Checked, PendingBuilders};
 use crate::address_book::{AddressBook, Entries};
 use crate::api::unix_ms;
 use crate::cause::Cause;
-use crate::endpoint::{INIT_FILE, Rules, take_init_file};
+use crate::endpoint::{Rules, take_init_file};
 use crate::engine::Engine;
 use crate::error::StartError;
 use crate::failure::FailureKind;
@@ -227,10 +227,7 @@ async fn discard_init_file(runtime: &Runtime, settings: &Settings) -> Result<(),
     let path = settings.data.clone();
     let taken = runtime.unblock(move || take_init_file(&path)).await;
     if taken.map_err(|why| StartError::directory(&settings.data, why))? {
-        settings.report(&Event::Warning(format!(
-            "has deleted the file `{INIT_FILE}`, which counts only if you create it while the \
-             node waits for its first cluster"
-        )));
+        settings.report(&Event::Warning(synod_node::init::TOO_EARLY.into()));
     }
     Ok(())
 }
