@@ -31,6 +31,7 @@ extern crate std;
 
 mod ballot;
 pub mod log;
+mod quorums;
 pub mod register;
 pub mod single;
 mod unpacked;

@@ -76,6 +76,15 @@
 //! Peers recognise a copy by a marker that a node writes with a ballot, promise or vote, at most once a second. A copy
 //! votes as long as it meets only peers that have not seen a later marker, so never restore a single node from a backup.
 //!
+//! # Changing the configuration
+//!
+//! The acceptors and their quorums cannot change, because a new quorum could miss a chosen value.
+//! Each node stores them, and [`Decree::new`] refuses others with [`RestoreError::OtherQuorums`].
+//! An acceptor stores them when its wait for the others ends, so you can correct a wrong list until
+//! then. A storage without [`Record::Quorums`] adopts those of its next start.
+//!
+//! All other settings may change at any restart, such as the proposers and the learners.
+//!
 //! # Files
 //!
 //! `decree.rs` is the machine and passes on what the roles say to each other; `proposer.rs`, `acceptor.rs` and

@@ -16,7 +16,7 @@ use synod_hashring::metadata::{Change, Command, Member, Response, ShardMap};
 use synod_hashring::migration::{CatchUp, End, Note, Record, Step};
 use synod_hashring::{HashRange, KeyHash, Nodes, Plan, Replicas, Ring};
 use synod_node::stream::{Greeting, Groups, Hello, Refusal};
-use synod_quorum::{Expr, Quorum};
+use synod_quorum::{Expr, PaxosQuorums, Quorum};
 
 fn main() -> Result<(), Box<dyn Error>> {
     write("decode_lock", synod_fuzz::lock::seeds())?;
@@ -36,7 +36,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     write("decode_client", client())?;
     write("decode_frame", log_records().iter().map(|body| frame(body)))?;
     write("decode_raft", raft())?;
-    write("decode_paxos", paxos())?;
+    write("decode_paxos", paxos()?)?;
     write("decode_zab", zab())?;
     write("decode_quorum", quorums()?)?;
     write("decode_hashring", hashring()?)?;
@@ -162,13 +162,16 @@ fn raft() -> Vec<Vec<u8>> {
         .collect()
 }
 
-fn paxos() -> Vec<Vec<u8>> {
+fn paxos() -> Result<Vec<Vec<u8>>, Box<dyn Error>> {
     let messages = scripts(5, 60, 120).filter_map(|s| synod_fuzz::paxos::any_message(&s));
     let messages = messages.map(|bytes| tagged(0, &bytes));
     let memberships = scripts(6, 4, 8).filter_map(|s| synod_fuzz::paxos::any_membership(&s));
-    messages
+    let quorums = PaxosQuorums::majority((1..=3).map(NodeId))?;
+    let record = synod_paxos::single::Record::Quorums(quorums.into());
+    Ok(messages
         .chain(memberships.map(|bytes| tagged(1, &bytes)))
-        .collect()
+        .chain([tagged(2, &bytes_of(&record))])
+        .collect())
 }
 
 fn zab() -> impl Iterator<Item = Vec<u8>> {

@@ -1,4 +1,4 @@
-//! Messages of Multi-Paxos.
+//! Messages of Multi-Paxos, and records of a decree.
 
 #![no_main]
 

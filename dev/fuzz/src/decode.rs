@@ -97,9 +97,10 @@ pub fn paxos(data: &[u8]) {
     let Some((kind, data)) = data.split_first() else {
         return;
     };
-    match kind % 2 {
+    match kind % 3 {
         0 => canonical::<synod_paxos::log::Message>(data),
-        _ => canonical::<synod_paxos::log::Membership>(data),
+        1 => canonical::<synod_paxos::log::Membership>(data),
+        _ => canonical::<synod_paxos::single::Record>(data),
     }
 }
 

@@ -10,7 +10,7 @@ use synod_core::{Change, Decode, DecodeError, Encode, NodeId, Refusal};
 use synod_quorum::{NodeSet, PaxosQuorums, Quorum};
 
 use super::ConfigError;
-use crate::Ballot;
+use crate::{Ballot, quorums};
 
 mod open;
 mod voters;
@@ -222,12 +222,9 @@ impl Encode for Membership {
             self.epoch.0.encode(out);
             self.storages.encode(out);
         }
-        let bytes = |quorum: &Quorum| Bytes::from(quorum.encode());
-        let phases = self.phases.as_ref();
-        phases.map(|phases| bytes(phases.phase1())).encode(out);
-        if let Some(phases) = phases {
-            bytes(phases.phase2()).encode(out);
-            phases.fast().map(bytes).encode(out);
+        self.phases.is_some().encode(out);
+        if let Some(phases) = &self.phases {
+            quorums::encode(phases, out);
         }
         self.learners.encode(out);
     }
@@ -253,14 +250,10 @@ impl Decode for Membership {
                 });
             }
         };
-        let phases = match Option::<Bytes>::decode(input)? {
-            None => None,
-            Some(phase1) => {
-                let (phase2, fast) = (Bytes::decode(input)?, Option::<Bytes>::decode(input)?);
-                let phases = decode_phases(&phase1, &phase2, fast.as_ref());
-                let why = "holds no quorum system of Paxos";
-                Some(phases.ok_or(DecodeError::Invalid { what, why })?)
-            }
+        let phases = if bool::decode(input)? {
+            Some(quorums::decode(input)?)
+        } else {
+            None
         };
         let learners = Vec::<NodeId>::decode(input)?;
         let membership = Self {
@@ -286,23 +279,6 @@ impl Decode for Membership {
         }
         Ok(membership)
     }
-}
-
-/// Decodes the quorums, and proves again that they intersect. Returns `None` for all bytes except their one encoding.
-fn decode_phases(phase1: &Bytes, phase2: &Bytes, fast: Option<&Bytes>) -> Option<PaxosQuorums> {
-    let one = Quorum::decode(phase1).ok()?;
-    let two = Quorum::decode(phase2).ok()?;
-    let fast = match fast {
-        None => None,
-        Some(fast) => Some(Quorum::decode(fast).ok()?),
-    };
-    let phases = match &fast {
-        None => PaxosQuorums::new(&one, &two).ok()?,
-        Some(fast) => PaxosQuorums::with_fast(&one, &two, fast).ok()?,
-    };
-    // Each quorum system must be encoded over all members: that is the one encoding.
-    let whole = phases.phase1() == &one && phases.phase2() == &two;
-    (whole && phases.fast() == fast.as_ref()).then_some(phases)
 }
 
 /// The configurations in a log. Each is in force in the slots after the one that chose it.

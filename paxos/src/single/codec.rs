@@ -2,6 +2,7 @@
 //! version. `tests/single/golden.rs` has an example of each in hex.
 
 use super::{Body, Message, Record, Vote};
+use crate::quorums;
 
 synod_core::codec! {
     struct Message { storage, body };
@@ -30,5 +31,6 @@ synod_core::codec! {
         6 => Known { node, generation },
         7 => Fenced { known },
         8 => Markers(markers),
+        9 => Quorums(phases as quorums boxed),
     };
 }

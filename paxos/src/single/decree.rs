@@ -1,5 +1,6 @@
 //! The machine: the roles of one node and the requests between them.
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::convert::Infallible;
 
@@ -43,6 +44,7 @@ pub struct Decree {
     learner: Option<Learner>,
     /// The latest request of each kind from each node, while the acceptor waits for the other founders.
     postponed: Vec<(NodeId, Body)>,
+    has_stored_quorums: bool,
 }
 
 impl Decree {
@@ -51,7 +53,8 @@ impl Decree {
     ///
     /// # Errors
     ///
-    /// Returns [`RestoreError`] if the records cannot belong to this node. Nothing has changed.
+    /// Returns [`RestoreError`] if the records cannot belong to this node, or were written with
+    /// other acceptors or quorums. Nothing has changed.
     pub fn new(
         config: Config,
         records: impl IntoIterator<Item = Record>,
@@ -61,7 +64,16 @@ impl Decree {
         let stored = Saved::read(id, records)?;
         let fresh = stored.is_none();
         let generation = draw_storage(id, config.identities, config.seed);
-        let saved = stored.unwrap_or_else(|| Saved::fresh(generation));
+        let mut saved = stored.unwrap_or_else(|| Saved::fresh(generation));
+        let has_stored_quorums = saved.quorums.is_some();
+        // Phase 1 finds a chosen value only if its quorum meets the one that has chosen the value
+        // (Paxos Made Simple §2.2, P2c). Two of three acceptors miss three of five.
+        if let Some(stored) = saved.quorums.take()
+            && *stored != config.phases
+        {
+            let configured = Box::new(config.phases);
+            return Err(RestoreError::OtherQuorums { stored, configured });
+        }
         let voted = saved.vote.as_ref().map(|vote| vote.ballot);
         let highest = saved.ballot.max(saved.promised);
         if voted > Some(saved.promised) || highest.round > Ballot::LAST_ROUND {
@@ -76,6 +88,7 @@ impl Decree {
             acceptor: config.position(id).map(|_| Acceptor::new(&saved)),
             learner: learns.then(Learner::default),
             postponed: Vec::new(),
+            has_stored_quorums,
             node: Node::new(config, &saved, now),
         };
         if fresh {

@@ -1,10 +1,13 @@
 //! Errors of configurations, restarts and commands.
 
+use alloc::boxed::Box;
+use alloc::format;
+use alloc::string::String;
 use core::time::Duration;
 
 use synod_core::NodeId;
 use synod_core::machine::StorageId;
-use synod_quorum::SystemError;
+use synod_quorum::{PaxosQuorums, SystemError};
 
 use super::Value;
 
@@ -99,6 +102,30 @@ pub enum RestoreError {
     /// round.
     #[error("the storage holds a vote above its promise, or a ballot beyond all rounds")]
     Torn,
+    /// The storage was used with other acceptors or quorums.
+    #[error(
+        "the acceptors and quorums of a decree cannot change: this storage has {}, and the \
+         configuration has {}; start with the stored ones, and use a new decree for other acceptors",
+        describe(stored),
+        describe(configured)
+    )]
+    OtherQuorums {
+        /// The quorums in the storage.
+        stored: Box<PaxosQuorums>,
+        /// The quorums in the configuration.
+        configured: Box<PaxosQuorums>,
+    },
+}
+
+fn describe(quorums: &PaxosQuorums) -> String {
+    let mut text = format!("{}", quorums.phase1());
+    if quorums.phase2() != quorums.phase1() {
+        text += &format!(" in phase 1 and {} in phase 2", quorums.phase2());
+    }
+    if let Some(fast) = quorums.fast() {
+        text += &format!(" with {fast} in fast rounds");
+    }
+    text
 }
 
 /// The reason why a command is refused. Nothing has changed, and a proposed value is returned.

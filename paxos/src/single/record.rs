@@ -1,5 +1,6 @@
 //! Durable records, and the state that a restart reads from them.
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::mem::discriminant;
 
@@ -7,6 +8,7 @@ use synod_core::NodeId;
 use synod_core::journal::Journaled;
 use synod_core::machine::StorageId;
 use synod_core::replication::StartMarkers;
+use synod_quorum::PaxosQuorums;
 
 use super::{RestoreError, Value};
 use crate::Ballot;
@@ -62,6 +64,8 @@ pub enum Record {
     },
     /// The markers by which nodes recognise an older copy of a storage.
     Markers(StartMarkers),
+    /// The acceptors and their quorums, which every later start must have.
+    Quorums(Box<PaxosQuorums>),
 }
 
 impl Record {
@@ -101,6 +105,7 @@ pub(crate) struct Saved {
     pub(crate) known: Vec<(NodeId, StorageId)>,
     pub(crate) fenced: Option<StorageId>,
     pub(crate) markers: Option<StartMarkers>,
+    pub(crate) quorums: Option<Box<PaxosQuorums>>,
 }
 
 impl Saved {
@@ -115,6 +120,7 @@ impl Saved {
             known: Vec::new(),
             fenced: None,
             markers: None,
+            quorums: None,
         }
     }
 
@@ -166,6 +172,7 @@ impl Saved {
             }
             Record::Fenced { known } => self.fenced = Some(known),
             Record::Markers(markers) => self.markers = Some(markers),
+            Record::Quorums(quorums) => self.quorums = Some(quorums),
         }
     }
 }

@@ -410,6 +410,14 @@ fn a_later_life_uses_no_ballot_of_an_earlier_one() {
 }
 
 #[test]
+fn a_restart_with_other_acceptors_keeps_the_stored_ones() {
+    let mut hand = after_a_write();
+    let stored = hand.node(3).machine.configuration().unwrap().clone();
+    hand.start_with(3, config(3, ABC).acceptors([3, 4, 5].map(n)));
+    assert_eq!(hand.node(3).machine.configuration(), Some(&stored));
+}
+
+#[test]
 fn a_node_that_has_lost_its_disk_is_turned_away_and_stops() {
     let mut hand = after_a_write();
     hand.nodes.remove(&n(3));

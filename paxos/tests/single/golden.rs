@@ -38,6 +38,9 @@ const RECORDS: &str = r#"
     => Markers(StartMarkers(StoredIdentity { starts: StorageStarts { number: 1, tokens: [5] },
     cluster: None, peers: [(n2, StorageStart { number: 3, token: 4 })], sightings: [],
     is_older_copy: true, awaits_founders: false }))
+09 09000000 010301010101000207 09000000 010301010101000207 01 09000000 010301010101000307
+    => Quorums(PaxosQuorums { phase1: Quorum(majority(n1, n2, n3)), phase2: Quorum(majority(n1, n2,
+    n3)), fast: Some(Quorum(all(n1, n2, n3))) })
 "#;
 
 #[test]
@@ -53,13 +56,13 @@ fn messages_and_records_have_their_golden_bytes() {
     for (body, bytes) in assert_table(BODIES, 11) {
         assert_golden(&Message { storage, body }, &format!("#1 {bytes}"));
     }
-    assert_table::<Record>(RECORDS, 8);
+    assert_table::<Record>(RECORDS, 9);
 }
 
 #[test]
 fn unknown_tags_are_errors() {
     let error = Message::decode_all(bytes_of("#1 0c")).unwrap_err();
     assert_eq!(error.to_string(), "paxos message has the unknown tag 12");
-    let error = Record::decode_all(bytes_of("09")).unwrap_err();
-    assert_eq!(error.to_string(), "paxos record has the unknown tag 9");
+    let error = Record::decode_all(bytes_of("0a")).unwrap_err();
+    assert_eq!(error.to_string(), "paxos record has the unknown tag 10");
 }

@@ -12,6 +12,7 @@ mod fast;
 mod golden;
 mod learners;
 mod proposers;
+mod quorums;
 mod recovery;
 mod restart;
 mod solo;

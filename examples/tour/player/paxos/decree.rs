@@ -177,11 +177,14 @@ impl Play for DecreePlay {
         }
     }
 
-    /// Storage ids are omitted, because they are the same in every scenario.
+    /// Storage ids and quorums are omitted, because they do not change in a scenario.
     fn record(stage: &mut Stage, _: NodeId, record: &Record) -> Result<Option<String>, String> {
         let name = |ballot: &Ballot| votes::ballot(&stage.names, *ballot);
         Ok(Some(match record {
-            Record::Storage { .. } | Record::Known { .. } | Record::Markers(_) => return Ok(None),
+            Record::Storage { .. }
+            | Record::Known { .. }
+            | Record::Markers(_)
+            | Record::Quorums(_) => return Ok(None),
             Record::Ballot(ballot) => format!("ballot {}", name(ballot)),
             Record::Promised(ballot) => format!("promise {}", name(ballot)),
             Record::Voted { vote, .. } => {

@@ -6,7 +6,8 @@ use synod_core::replicated_log::{Entry, EntryKind};
 use synod_core::{Decode, NodeId, Refusal};
 use synod_quorum::{PaxosQuorums, Quorum};
 
-use super::{Epoch, Membership, decode_phases};
+use super::{Epoch, Membership};
+use crate::quorums::decode_phases;
 
 const INVALID_VOTERS: Refusal =
     Refusal::Unsupported("a set of voters that is empty, too large or names one twice");

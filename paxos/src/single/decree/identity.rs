@@ -1,10 +1,11 @@
 //! The identity of the storage: the founding, lost disks and older copies.
 
+use alloc::boxed::Box;
 use core::mem::discriminant;
 
 use synod_core::NodeId;
 use synod_core::machine::StorageId;
-use synod_core::replication::GuardAction;
+use synod_core::replication::{GuardAction, Identified as _};
 
 use super::Decree;
 use crate::single::{Body, Event, Message, Record};
@@ -77,6 +78,21 @@ impl Decree {
                     self.become_fenced(self.node.generation);
                 }
             }
+        }
+        self.store_quorums();
+    }
+
+    /// Stores the quorums as soon as this node takes part, which precedes its first promise. A
+    /// founder that still waits has promised nothing, so a mistake in its list can be corrected.
+    ///
+    /// A node without a promise stores them, too. Otherwise an acceptor that has missed the ballot
+    /// and two learners could restart as a quorum of five acceptors.
+    fn store_quorums(&mut self) {
+        let node = &mut self.node;
+        if !self.has_stored_quorums && !node.guard.abstains() {
+            self.has_stored_quorums = true;
+            let quorums = Box::new(node.config.phases.clone());
+            node.outbox.write(Record::Quorums(quorums));
         }
     }
 

@@ -54,6 +54,7 @@ const fn keyed(record: Record) -> ((u8, u64), Record) {
         Record::Chosen(_) => (5, 0),
         Record::Fenced { .. } => (6, 0),
         Record::Markers(_) => (7, 0),
+        Record::Quorums(_) => (8, 0),
     };
     (key, record)
 }
