@@ -4,7 +4,7 @@ use synod_core::ReadLevel::Linearizable;
 use synod_core::replicated_log::{LogConfig, Restored};
 use synod_core::{Instant, NodeId, ReplicatedLog, Role};
 use synod_sim::slow_links;
-use synod_testkit::cluster::{ms, n};
+use synod_testkit::cluster::ms;
 use synod_testkit::with_limits;
 
 use super::rig::{all_have, led, led_with, numbers, rejoin, with_learners};
@@ -83,8 +83,13 @@ fn evicted_entries_are_loaded_for_a_follower() {
     all_have(&cluster, &numbers(60));
 }
 
-fn open(id: NodeId, restored: Restored, now: Instant) -> <Config as LogConfig>::Log {
-    let builder = Config::builder(id).voters([1, 2, 3].map(n)).seed(id.0);
+fn open(
+    id: NodeId,
+    voters: &[NodeId],
+    restored: Restored,
+    now: Instant,
+) -> <Config as LogConfig>::Log {
+    let builder = Config::builder(id).voters(voters.to_vec()).seed(id.0);
     builder.build().unwrap().start(restored, now).unwrap()
 }
 
@@ -96,4 +101,18 @@ fn a_follower_on_a_slow_link_catches_up() {
 #[test]
 fn large_commands_on_slow_links_depose_no_leader() {
     assert_eq!(slow_links::large_commands_are_committed(&open), Ok(()));
+}
+
+#[test]
+fn a_leader_with_a_large_command_on_slow_links_is_replaced_within_3_s() {
+    let outcome = slow_links::a_leader_with_a_large_command_is_replaced(&open);
+    assert_eq!(outcome, Ok(()));
+}
+
+#[test]
+fn leaders_are_kept_and_replaced_on_slow_links_with_loss() {
+    for seed in synod_testkit::seeds::fresh(8) {
+        let outcome = slow_links::leaders_are_kept_and_replaced(&open, seed);
+        assert_eq!(outcome, Ok(()));
+    }
 }

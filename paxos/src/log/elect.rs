@@ -11,6 +11,11 @@
 //! a proxy may have closed its links. A leadership bears [`GRACE`] such rounds, unless the leader
 //! refuses new links. An answer that is late counts in the round in which it arrives.
 //!
+//! On a slow link, questions and answers wait for a long message. So a voter that receives one
+//! answers its sender in each round without a question, and goes on counting the sender's latest
+//! answer. Both hold for [`GRACE`] rounds after the last bytes, because a lost packet holds up all
+//! later ones.
+//!
 //! A candidate answers while it writes its promise. Each voter waits for its request only as long as
 //! the voter's own disk would take, so a slow candidate does not hold up a fast quorum.
 //!
@@ -22,6 +27,7 @@
 //! A node raises the ballot that it follows only by what other nodes say of themselves, not by what they say of third
 //! nodes. Otherwise ballots could outbid each other forever.
 
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::time::Duration;
 
@@ -35,7 +41,10 @@ use super::node::Node;
 use crate::Ballot;
 
 /// The rounds of silence after which a leadership ends.
-const GRACE: u8 = 3;
+pub(super) const GRACE: u8 = 3;
+
+/// The round of an answer to no question. The first round is 1, so this answer is always late.
+const UNASKED: Round = Round(0);
 
 /// The rounds that a candidate has for its disk, beside the time of slow syncs.
 pub(super) const DISK_ROUNDS: u32 = 16;
@@ -48,10 +57,13 @@ pub(crate) struct Election {
     pub(crate) ends: Instant,
     /// The answers of this round.
     answers: Vec<Answer>,
-    /// The answers of the last round.
-    before: Vec<Answer>,
-    /// Voters that are alive, but whose answers wait for the end of a long message.
-    busy: Vec<NodeId>,
+    /// The latest answer of each voter.
+    latest: BTreeMap<NodeId, Answer>,
+    /// Voters that are alive, but whose answers are delayed, each with the number of rounds after
+    /// this one in which its latest answer still counts.
+    delayed: BTreeMap<NodeId, u8>,
+    /// The voters that have got an answer without a question in this round.
+    reassured: Vec<NodeId>,
     /// The last ballot of this node; its round is 0 if there is none.
     ballot: Ballot,
     /// The ballot whose proposer this node takes for the leader.
@@ -109,8 +121,9 @@ impl Election {
             round: Round(0),
             ends: node.replica.now,
             answers: Vec::new(),
-            before: Vec::new(),
-            busy: Vec::new(),
+            latest: BTreeMap::new(),
+            delayed: BTreeMap::new(),
+            reassured: Vec::new(),
             // After a restart, a proposer does not continue with its last ballot.
             ballot: Ballot {
                 round: 0,
@@ -146,6 +159,7 @@ impl Election {
         self.grace = 0;
         self.content = false;
         self.fresh = false;
+        self.delayed.clear();
         self.begin_round_of(node, node.config.timing.round / 4 * 3);
         self.is_leader_gone = true;
         self.end_if_answered(node);
@@ -167,12 +181,10 @@ impl Election {
     fn begin_round_of(&mut self, node: &mut Node, length: Duration) {
         self.round.0 += 1;
         self.is_leader_gone = false;
-        self.busy.clear();
-        self.before = core::mem::take(&mut self.answers);
-        if length.is_zero() {
-            // In explorations time stands still, so no message takes long.
-            self.before.clear();
-        }
+        self.answers.clear();
+        self.reassured.clear();
+        self.delayed.retain(|_, rounds| *rounds > 0);
+        self.delayed.values_mut().for_each(|rounds| *rounds -= 1);
         let spread = u64::try_from(length.as_nanos() / 4).unwrap_or(u64::MAX);
         let draw = mix(node.config.replica.seed, mix(self.round.0, 0x726f_756e));
         let extra = if spread == 0 { 0 } else { draw % spread };
@@ -193,6 +205,7 @@ impl Election {
         self.fresh = !alone;
         self.grace = 0;
         self.answers.clear();
+        self.latest.clear();
         self.ends = node.replica.now;
         if node.is_voter() && !alone {
             self.begin_round(node);
@@ -225,22 +238,36 @@ impl Election {
         }
     }
 
+    /// Notes that a long message of `peer` is arriving, which holds up its questions and answers.
+    pub(crate) fn on_receiving(&mut self, node: &mut Node, peer: NodeId) {
+        self.delay(peer, GRACE);
+        let between_voters = node.is_voter() && node.membership().is_voter(peer);
+        if between_voters && !self.reassured.contains(&peer) {
+            self.reassured.push(peer);
+            self.on_ask(node, peer, UNASKED);
+        }
+    }
+
     /// Counts the first answer of a voter in this round.
     pub(crate) fn on_answer(&mut self, node: &mut Node, round: Round, answer: Answer) {
         let from = answer.from;
         let again = self.answers.iter().any(|answer| answer.from == from);
         let sound = answer.ballot.proposer == from && node.membership().is_voter(from);
-        let is_late = round < self.round && self.grace > 0;
+        let is_late = round == UNASKED || round < self.round && self.grace > 0;
         if !sound || !is_late && (round != self.round || again) {
             return node.replica.drop_message();
         }
         // The leader's answer on a new link ends the doubt, before another voter acts on it.
         let is_leader = node.replica.leader == Some(from) && answer.ballot == self.follows;
         self.content |= is_leader && answer.content;
-        if is_late {
-            self.before.retain(|answer| answer.from != from);
-            self.before.push(answer);
-            self.is_busy(from);
+        // In explorations time stands still, so no answer is delayed.
+        if !node.config.timing.round.is_zero() {
+            self.latest.insert(from, answer.clone());
+        }
+        if round == UNASKED {
+            self.delay(from, GRACE);
+        } else if is_late {
+            self.delay(from, 0);
         } else {
             self.answers.push(answer);
         }
@@ -252,7 +279,7 @@ impl Election {
             && self.grace > 0
             && self.follows == self.ballot
         {
-            let late = self.before.iter().filter(|it| self.busy.contains(&it.from));
+            let late = self.delayed.keys().filter_map(|it| self.latest.get(it));
             let followers = late
                 .chain(&self.answers)
                 .filter(|it| it.follows <= self.ballot);
@@ -261,18 +288,30 @@ impl Election {
         }
     }
 
-    /// Marks a voter that is sending or receiving a long message, and is alive. If its answer does not arrive in this
-    /// round, its last answer counts.
-    pub(crate) fn is_busy(&mut self, peer: NodeId) {
-        if !self.busy.contains(&peer) {
-            self.busy.push(peer);
-        }
+    /// Marks a voter that is alive, but whose answers are delayed. Its latest answer replaces a
+    /// missing one in this round, and in `rounds` further ones.
+    pub(crate) fn delay(&mut self, peer: NodeId, rounds: u8) {
+        let known = self.delayed.entry(peer).or_default();
+        *known = rounds.max(*known);
     }
 
     // Ballots.
 
+    /// Follows the ballot of a request. The request also updates its proposer's latest answer,
+    /// because the next one may wait for a long message.
+    pub(crate) fn on_higher_ballot(&mut self, ballot: Ballot) {
+        if let Some(answer) = self.latest.get_mut(&ballot.proposer)
+            && answer.ballot < ballot
+        {
+            answer.ballot = ballot;
+            answer.follows = ballot;
+            answer.content = true;
+        }
+        self.promised(ballot);
+    }
+
     /// Follows a ballot that this node has promised.
-    pub(crate) fn promised(&mut self, ballot: Ballot) {
+    fn promised(&mut self, ballot: Ballot) {
         if ballot > self.follows {
             self.follows = ballot;
             self.content = true;
@@ -302,6 +341,8 @@ impl Election {
         self.follows = self.ballot;
         self.content = true;
         self.fresh = true;
+        // Earlier answers say nothing about this ballot.
+        self.delayed.clear();
         self.refused_by_learner = None;
         self.ready_rounds = 0;
         self.ballot
@@ -314,10 +355,9 @@ impl Election {
         let Some(phases) = node.membership().phases() else {
             return false;
         };
-        for answer in core::mem::take(&mut self.before) {
-            let missing = self.answers.iter().all(|known| known.from != answer.from);
-            if missing && self.busy.contains(&answer.from) {
-                self.answers.push(answer);
+        for answer in self.delayed.keys().filter_map(|it| self.latest.get(it)) {
+            if self.answers.iter().all(|known| known.from != answer.from) {
+                self.answers.push(answer.clone());
             }
         }
         let ballots = self.answers.iter().map(|answer| answer.ballot);

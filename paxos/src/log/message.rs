@@ -28,7 +28,7 @@ pub enum Content {
     /// The answer to [`HeartbeatRequest`](Self::HeartbeatRequest).
     #[cfg_attr(feature = "serde", serde(rename = "Beat"))]
     HeartbeatReply {
-        /// The round of the question.
+        /// The round of the question, or 0 if the question waits for a long message that is arriving.
         round: Round,
         /// The sender's own ballot.
         stands: Ballot,

@@ -19,7 +19,8 @@
 //! Elections are ballot leader election, as in Omni-Paxos (Ng, Haridi, Carbone, 2023). A node can lead if it reaches a
 //! quorum of each phase in both directions. A node that merely cannot reach the leader does not disturb it. In the
 //! three scenarios of that paper, with links cut in one or both directions, a new entry is chosen within four [election
-//! rounds](ConfigBuilder::election_round).
+//! rounds](ConfigBuilder::election_round). A voter that is sending or receiving a long message counts
+//! as connected, however long the message takes, and for three further rounds.
 //!
 //! With [priorities](ConfigBuilder::priority) that takes up to five rounds. A leader hands over to a voter of higher
 //! priority that has followed it for eight rounds and holds all chosen entries. The number of rounds doubles after each

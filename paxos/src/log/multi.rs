@@ -333,10 +333,10 @@ impl Machine for MultiPaxos {
 
     fn receiving(&mut self, now: Instant, peer: NodeId, link: LinkId) {
         self.see(now);
-        if self.node.replica.link_to(peer) != Some(link) {
+        if self.node.replica.stopped || self.node.replica.link_to(peer) != Some(link) {
             return;
         }
-        self.election.is_busy(peer);
+        self.election.on_receiving(&mut self.node, peer);
         match &mut self.role {
             Role::Follower(follower) => {
                 follower.fetching.on_receiving(&self.node);
@@ -345,7 +345,7 @@ impl Machine for MultiPaxos {
                 }
             }
             Role::Leader(leader) => leader.on_receiving(&self.node, peer),
-            Role::Candidate(_) => {}
+            Role::Candidate(candidate) => candidate.on_receiving(peer),
         }
     }
 

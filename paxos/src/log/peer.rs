@@ -8,6 +8,9 @@ use synod_core::{Instant, LogIndex, NodeId};
 
 use super::{Config, SlotSet};
 
+/// With so many bytes under way, a link may be busy for longer than two election rounds.
+pub(crate) const LARGE: usize = 16 << 10;
+
 /// One peer of a leader.
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct Peer {
@@ -115,12 +118,9 @@ impl Peer {
         self.moved = now;
     }
 
-    /// With so many bytes under way, a link may be busy for longer than two election rounds.
-    const LARGE: usize = 16 << 10;
-
     /// Returns whether so many bytes are under way that other messages to the peer are late.
     pub(crate) const fn is_busy(&self) -> bool {
-        self.in_flight_bytes > Self::LARGE
+        self.in_flight_bytes > LARGE
     }
 
     /// Takes messages for lost after a time-out: two election rounds at first, and longer each time, because more

@@ -13,7 +13,7 @@ use synod_quorum::{NodeSet, Tally, Verdict};
 
 use super::SlotSet;
 use super::catch_up::learn;
-use super::elect::DISK_ROUNDS;
+use super::elect::{DISK_ROUNDS, GRACE};
 use super::fast::{Reports, Rule};
 use super::fetch::{self, MAX_READS};
 use super::message::{Content, SlotRange};
@@ -75,6 +75,8 @@ struct Acceptor {
     size: RangeSize,
     /// Whether it has reported anything new since the last election round.
     has_news: bool,
+    /// The election rounds in which no request is repeated, because a long message was arriving.
+    quiet_rounds: u8,
 }
 
 impl Acceptor {
@@ -136,6 +138,7 @@ impl Candidate {
             asked: Vec::new(),
             size: RangeSize::default(),
             has_news: false,
+            quiet_rounds: 0,
         });
         let mut candidate = Self {
             ballot,
@@ -175,7 +178,12 @@ impl Candidate {
             if acceptor.id == node.id() {
                 continue;
             }
-            if !core::mem::take(&mut acceptor.has_news) {
+            let has_news = core::mem::take(&mut acceptor.has_news);
+            if acceptor.quiet_rounds > 0 {
+                acceptor.quiet_rounds -= 1;
+                continue;
+            }
+            if !has_news {
                 // The requests or their answers were lost.
                 acceptor.asked.clear();
             }
@@ -188,6 +196,14 @@ impl Candidate {
                 };
                 node.send(acceptor.id, content);
             }
+        }
+    }
+
+    /// Repeats no request to an acceptor whose long message is arriving. That message is probably
+    /// the answer, and each request would add a copy of it to the link's queue.
+    pub(crate) fn on_receiving(&mut self, peer: NodeId) {
+        if let Some(position) = self.position(peer) {
+            self.acceptors[position].quiet_rounds = GRACE + 1;
         }
     }
 

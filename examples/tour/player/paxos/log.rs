@@ -302,8 +302,8 @@ fn stand(stage: &mut Stage, id: NodeId) -> Done {
     let before = stage.cluster.node(id).status().term;
     for _ in 0..12 {
         stage.cluster.now = stage.cluster.now.max(stage.deadline(id)?);
-        // The present round is not known here, so the node gets answers for several rounds and
-        // drops all but one. A leader gets no answers until it has stepped down.
+        // The present round is not known here, so the node gets answers for several rounds. A
+        // leader gets no answers until it has stepped down.
         let leads = stage.cluster.node(id).status().role == Role::Leader;
         let rounds = if leads { 0 } else { 64 };
         for peer in stage.cluster.running().into_iter().filter(|it| *it != id) {

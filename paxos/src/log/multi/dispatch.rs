@@ -16,9 +16,10 @@ use synod_core::{LogIndex, NodeId};
 use super::{MultiPaxos, Role};
 use crate::Ballot;
 use crate::log::catch_up::on_snapshot_chunk;
-use crate::log::elect::Answer;
+use crate::log::elect::{Answer, GRACE};
 use crate::log::forward::on_proposed;
 use crate::log::message::{Accept, Content, SlotRange, SnapshotChunk};
+use crate::log::peer::LARGE;
 use crate::log::planted::planted;
 use crate::log::voter::{count_votes, on_offer};
 use crate::log::{Epoch, SlotSet, Votes, fetch, quorum_read};
@@ -181,19 +182,30 @@ impl MultiPaxos {
             // with its link, a later request finds the promise durable.
             return;
         }
-        if ballot > node.promised {
+        let is_repeated = ballot == node.promised;
+        if !is_repeated {
             self.follow(ballot, "has promised a higher ballot");
         }
         let node = &mut self.node;
         // A copy from before this candidacy must not use the same ballot again.
         node.note_acknowledged(from, LogIndex::START);
         let here = after >= node.replica.log.compacted();
-        let range = here
+        let mut range = here
             .then(|| fetch::range(node, (after, None), true).ok())
             .flatten();
+        if let Some(SlotRange { runs, .. }) = &range
+            && runs.iter().map(Entries::weight).sum::<usize>() > LARGE
+        {
+            // This node's next questions wait for its votes.
+            self.election.delay(from, GRACE);
+            if is_repeated {
+                // The votes are probably on their way, and a copy would delay all acknowledgements.
+                range = None;
+            }
+        }
         let range = range.unwrap_or_else(|| {
-            // The candidate learns that there is more, and asks for the entries that are on disk only, or for the
-            // snapshot.
+            // The candidate learns that there is more, and asks for the votes that it lacks, or for
+            // the snapshot.
             fetch::answer(node, after, after, Vec::new())
         });
         let range = if planted!(node, VoteWithoutBallot) {
@@ -282,7 +294,7 @@ impl MultiPaxos {
                 // copy.
                 self.node.note_acknowledged(from, held.through());
                 if leader.on_accepted(&mut self.node, from, held, round) {
-                    self.election.is_busy(from);
+                    self.election.delay(from, 0);
                 }
             }
             Role::Leader(_) | Role::Follower(_) | Role::Candidate(_) => {

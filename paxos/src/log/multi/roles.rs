@@ -71,7 +71,7 @@ impl MultiPaxos {
     pub(super) fn follow(&mut self, ballot: Ballot, why: &'static str) {
         self.step_down();
         self.node.promise(ballot);
-        self.election.promised(ballot);
+        self.election.on_higher_ballot(ballot);
         self.become_follower(None, why);
     }
 

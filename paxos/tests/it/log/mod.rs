@@ -22,6 +22,7 @@ mod reads;
 mod recovery;
 mod refusals;
 mod slots;
+mod slow_links;
 pub(crate) mod solo;
 mod subject;
 #[path = "../../../../dev/testkit/log_suite/mod.rs"]
