@@ -187,6 +187,42 @@ where
     cluster.still_leads(leader)
 }
 
+/// Checks that the least quorum of three or five voters elects a leader, and keeps it for 20 s. The
+/// links have a round trip of 200 ms, or one of 80 ms and a loss of 1 %, as `seed` selects.
+///
+/// # Errors
+///
+/// A description of the failure, with the conditions.
+pub fn distant_voters_keep_their_leader<L: ReplicatedLog>(
+    open: Open<'_, L>,
+    seed: u64,
+) -> Result<(), String>
+where
+    L::Message: Encode,
+{
+    let mut rng = Rng::new(seed);
+    let voters = 3 + 2 * rng.below(2);
+    let is_lossy = rng.chance(500_000);
+    let path = Path {
+        latency: Duration::from_millis(if is_lossy { 40 } else { 100 }),
+        loss: if is_lossy { 10_000 } else { 0 },
+        ..FAST
+    };
+    let mut cluster = Cluster::new(open, voters, path, rng.fork());
+    let mut check = || {
+        cluster.elect()?;
+        cluster.slow = cluster.voters.clone();
+        for _ in 0..voters / 2 {
+            let leader = cluster.elect()?;
+            cluster.stop(leader);
+        }
+        let leader = cluster.elect()?;
+        cluster.run(Duration::from_secs(20));
+        cluster.still_leads(leader)
+    };
+    check().map_err(|why| format!("seed {seed}, {voters} voters, {path:?}: {why}"))
+}
+
 enum Happening<M> {
     Partial(NodeId, NodeId, LinkId),
     Deliver(Envelope<M>),

@@ -116,3 +116,11 @@ fn leaders_are_kept_and_replaced_on_slow_links_with_loss() {
         assert_eq!(outcome, Ok(()));
     }
 }
+
+#[test]
+fn distant_voters_keep_their_leader() {
+    for seed in synod_testkit::seeds::fresh(8) {
+        let outcome = slow_links::distant_voters_keep_their_leader(&open, seed);
+        assert_eq!(outcome, Ok(()));
+    }
+}

@@ -178,10 +178,10 @@ impl ConfigBuilder {
         self
     }
 
-    /// Sets the length of an election round. It should be the longest time that an answer of a live
-    /// node may take. A leader stays through a stall of three rounds. A failed one is replaced
-    /// within four rounds, or at once if it refuses new links and opens none itself. Each round is
-    /// up to a quarter longer than this value. Default: 100 ms.
+    /// Sets the length of an election round. A leader stays through a stall of three rounds. A
+    /// failed one is replaced within four rounds, or at once if it refuses new links and opens none
+    /// itself. Where a round trip takes more than a third of a round, a node waits three rounds
+    /// longer. Each round is up to a quarter longer than this value. Default: 100 ms.
     #[must_use]
     pub const fn election_round(mut self, round: Duration) -> Self {
         self.config.timing.round = round;

@@ -9,7 +9,10 @@
 //!
 //! Unlike in the paper, one round of silence deposes no leader: a process may only have stalled, or
 //! a proxy may have closed its links. A leadership bears [`GRACE`] such rounds, unless the leader
-//! refuses new links. An answer that is late counts in the round in which it arrives.
+//! refuses new links.
+//!
+//! An answer that takes more than a third of a round counts in the round in which it arrives, and
+//! in [`GRACE`] further ones. On such a link, a single lost packet can cause a round of silence.
 //!
 //! On a slow link, questions and answers wait for a long message. So a voter that receives one
 //! answers its sender in each round without a question, and goes on counting the sender's latest
@@ -53,6 +56,8 @@ pub(super) const DISK_ROUNDS: u32 = 16;
 #[derive(Clone, PartialEq, Eq, Hash, Debug)]
 pub(crate) struct Election {
     round: Round,
+    /// When the round has begun.
+    began: Instant,
     /// When the round ends.
     pub(crate) ends: Instant,
     /// The answers of this round.
@@ -119,6 +124,7 @@ impl Election {
     pub(crate) fn new(node: &Node) -> Self {
         Self {
             round: Round(0),
+            began: node.replica.now,
             ends: node.replica.now,
             answers: Vec::new(),
             latest: BTreeMap::new(),
@@ -180,6 +186,7 @@ impl Election {
 
     fn begin_round_of(&mut self, node: &mut Node, length: Duration) {
         self.round.0 += 1;
+        self.began = node.replica.now;
         self.is_leader_gone = false;
         self.answers.clear();
         self.reassured.clear();
@@ -240,7 +247,7 @@ impl Election {
 
     /// Notes that a long message of `peer` is arriving, which holds up its questions and answers.
     pub(crate) fn on_receiving(&mut self, node: &mut Node, peer: NodeId) {
-        self.delay(peer, GRACE);
+        self.delay(peer);
         let between_voters = node.is_voter() && node.membership().is_voter(peer);
         if between_voters && !self.reassured.contains(&peer) {
             self.reassured.push(peer);
@@ -253,22 +260,22 @@ impl Election {
         let from = answer.from;
         let again = self.answers.iter().any(|answer| answer.from == from);
         let sound = answer.ballot.proposer == from && node.membership().is_voter(from);
-        let is_late = round == UNASKED || round < self.round && self.grace > 0;
+        let length = node.config.timing.round;
+        // In explorations time stands still, so no answer is delayed.
+        let is_late = round < self.round && !self.is_leader_gone && !length.is_zero();
         if !sound || !is_late && (round != self.round || again) {
             return node.replica.drop_message();
         }
         // The leader's answer on a new link ends the doubt, before another voter acts on it.
         let is_leader = node.replica.leader == Some(from) && answer.ballot == self.follows;
         self.content |= is_leader && answer.content;
-        // In explorations time stands still, so no answer is delayed.
-        if !node.config.timing.round.is_zero() {
+        if !length.is_zero() {
             self.latest.insert(from, answer.clone());
         }
-        if round == UNASKED {
-            self.delay(from, GRACE);
-        } else if is_late {
-            self.delay(from, 0);
-        } else {
+        if is_late || node.replica.now.since(self.began) > length / 3 {
+            self.delay(from);
+        }
+        if !is_late {
             self.answers.push(answer);
         }
         self.end_if_answered(node);
@@ -289,10 +296,9 @@ impl Election {
     }
 
     /// Marks a voter that is alive, but whose answers are delayed. Its latest answer replaces a
-    /// missing one in this round, and in `rounds` further ones.
-    pub(crate) fn delay(&mut self, peer: NodeId, rounds: u8) {
-        let known = self.delayed.entry(peer).or_default();
-        *known = rounds.max(*known);
+    /// missing one in this round, and in [`GRACE`] further ones.
+    pub(crate) fn delay(&mut self, peer: NodeId) {
+        self.delayed.insert(peer, GRACE);
     }
 
     // Ballots.

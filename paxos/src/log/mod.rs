@@ -20,7 +20,8 @@
 //! quorum of each phase in both directions. A node that merely cannot reach the leader does not disturb it. In the
 //! three scenarios of that paper, with links cut in one or both directions, a new entry is chosen within four [election
 //! rounds](ConfigBuilder::election_round). A voter that is sending or receiving a long message counts
-//! as connected, however long the message takes, and for three further rounds.
+//! as connected, however long the message takes, and for three further rounds. So does a voter whose
+//! answers take more than a third of a round.
 //!
 //! With [priorities](ConfigBuilder::priority) that takes up to five rounds. A leader hands over to a voter of higher
 //! priority that has followed it for eight rounds and holds all chosen entries. The number of rounds doubles after each

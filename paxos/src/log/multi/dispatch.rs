@@ -16,7 +16,7 @@ use synod_core::{LogIndex, NodeId};
 use super::{MultiPaxos, Role};
 use crate::Ballot;
 use crate::log::catch_up::on_snapshot_chunk;
-use crate::log::elect::{Answer, GRACE};
+use crate::log::elect::Answer;
 use crate::log::forward::on_proposed;
 use crate::log::message::{Accept, Content, SlotRange, SnapshotChunk};
 use crate::log::peer::LARGE;
@@ -197,7 +197,7 @@ impl MultiPaxos {
             && runs.iter().map(Entries::weight).sum::<usize>() > LARGE
         {
             // This node's next questions wait for its votes.
-            self.election.delay(from, GRACE);
+            self.election.delay(from);
             if is_repeated {
                 // The votes are probably on their way, and a copy would delay all acknowledgements.
                 range = None;
@@ -294,7 +294,7 @@ impl MultiPaxos {
                 // copy.
                 self.node.note_acknowledged(from, held.through());
                 if leader.on_accepted(&mut self.node, from, held, round) {
-                    self.election.delay(from, 0);
+                    self.election.delay(from);
                 }
             }
             Role::Leader(_) | Role::Follower(_) | Role::Candidate(_) => {
