@@ -64,11 +64,12 @@
 //!   is an error.
 //! - `skip_deserializing` fails to decode, as an unknown field. `skip_serializing` and
 //!   `skip_serializing_if` fail without `default`.
-//! - A field with `skip`, or with `skip_serializing` and `default`, arrives as its default. A node
-//!   refuses an initial state or a snapshot that has a struct with such a field, unless the state
-//!   implements [`restored`](crate::Replicated::restored). It finds the field by the size of the
-//!   struct. So it misses one that fits into padding, one of a variant or a tuple struct, and one
-//!   of a struct that serde buffers or that omits another field by `skip_serializing_if`.
+//! - A field with `skip`, or with `skip_serializing` and `default`, arrives as its default. If a
+//!   struct has such a field, a server refuses the initial state, and neither writes nor loads a
+//!   snapshot, unless the state implements [`restored`](crate::Replicated::restored). It finds the
+//!   field by the size of the struct. So it misses one that fits into padding, one of a variant or
+//!   a tuple struct, and one of a struct that serde buffers or that omits another field by
+//!   `skip_serializing_if`. The check reads private names of serde, and is off if those change.
 //! - `with`, `from` and `into` must be inverse to each other, and `skip_serializing_if` must omit
 //!   only the `default`. A node refuses to take a snapshot that reads back with another [`digest`],
 //!   apart from the order of undeclared sequences. Commands and results have no such check.
@@ -109,6 +110,7 @@ mod order;
 mod reader;
 pub(crate) mod reading;
 pub(crate) mod round_trip;
+mod skipped;
 pub(crate) mod stack;
 #[cfg(test)]
 mod tests;
@@ -116,7 +118,6 @@ mod writer;
 
 use std::any::type_name;
 use std::cell::Cell;
-use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
 use bytes::Bytes;
@@ -130,6 +131,8 @@ use order::Trial;
 pub use order::{list, set};
 use reader::{Head, Reader};
 use round_trip::TRIAL;
+use skipped::Search;
+pub(crate) use skipped::{into_skipping_type, skipping_type};
 use writer::{Mode, Writer};
 
 /// The first byte of a value.
@@ -266,9 +269,9 @@ pub fn decode_state<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, EncodingErro
 pub(crate) fn decode_snapshot<T: DeserializeOwned>(
     bytes: &[u8],
 ) -> Result<(T, bool), EncodingError> {
-    let omitted = BTreeSet::new();
+    let search = Search::default();
     let mut reader = open(bytes, MAX_STATE_DEPTH, type_name::<T>())?;
-    reader.omitted = Some(&omitted);
+    reader.search = Some(&search);
     let state = read_known(bytes, &mut reader)?;
     Ok((state, reader.skipping.is_some()))
 }
@@ -293,16 +296,6 @@ pub(crate) fn decode_for_client<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, 
         _ if is_undecodable(bytes) => format!("{why}; if this client has a later release, upgrade the servers first"),
         _ => why.0,
     })
-}
-
-/// Returns the name of a struct in the state that has a field which snapshots omit. This encodes
-/// and decodes the state. The documentation of this module lists the fields that it misses.
-pub(crate) fn skipping_type<T: Serialize + DeserializeOwned>(state: &T) -> Option<&'static str> {
-    let writer = write(state, Mode::Audit, MAX_STATE_DEPTH).ok()?;
-    let mut reader = open(&writer.out, MAX_STATE_DEPTH, "").ok()?;
-    reader.omitted = Some(&writer.omitted);
-    read::<T>(&mut reader).ok()?;
-    reader.skipping
 }
 
 /// Returns the names of the variants of an enum or of a newtype around one, and none for another

@@ -2,7 +2,7 @@
 
 use std::any::TypeId;
 use std::cell::Cell;
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::time::UNIX_EPOCH;
 
 use bytes::Bytes;
@@ -15,7 +15,7 @@ use crate::encoding::round_trip::{Survey, Undeclared, unordered};
 use crate::encoding::stack::{is_exhausted, with_room};
 use crate::encoding::{
     self, EncodingError, decode, decode_snapshot, decode_state, encode_answer, encode_state,
-    failure, skipping_type,
+    failure, into_skipping_type, skipping_type,
 };
 
 /// The state of a replicated service. Every node applies the same commands in the same order.
@@ -98,10 +98,13 @@ pub trait Replicated: Serialize + DeserializeOwned + Send + 'static {
     /// Completes a state that was read from a snapshot and replaces `old`. Fill the fields that serde skips: move local
     /// handles out of `old`, and rebuild indexes from the other fields.
     ///
-    /// A node refuses a state with such a field unless this method is implemented. An empty body suits a cache that fills
-    /// itself. If the initial state has such a field, a start passes it as `old` to its decoded copy, and runs on the copy.
+    /// Without this method, a server refuses an initial state with such a field, and neither writes
+    /// nor loads a snapshot with one. An empty body suits a cache that fills itself. A start passes
+    /// the initial state as `old` to its decoded copy, and runs on the copy.
     fn restored(&mut self, old: Self) {
-        drop(old);
+        if IS_INITIAL.get() {
+            *self = old;
+        }
         LACKS_HOOK.set(Some(TypeId::of::<Self>()));
     }
 
@@ -119,6 +122,17 @@ pub trait Replicated: Serialize + DeserializeOwned + Send + 'static {
 thread_local! {
     /// The type whose default of [`Replicated::restored`] has run. A hook may call that of a part.
     static LACKS_HOOK: Cell<Option<TypeId>> = const { Cell::new(None) };
+    /// Whether `old` is the initial state. The default keeps that, because its copy would lack the
+    /// skipped fields that the search misses.
+    static IS_INITIAL: Cell<bool> = const { Cell::new(false) };
+}
+
+/// What is known of [`Replicated::restored`].
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Hook {
+    Unknown,
+    Implemented,
+    Missing,
 }
 
 impl<S: Replicated> Api for S {
@@ -140,6 +154,9 @@ impl<S: Replicated> Api for S {
 
 /// A [`Replicated`] state as a [`StateMachine`] over bytes, for the lower layers. They have no time, no timers and no
 /// upgrades, so the [`Context`] has only the index. The state may have 256 levels.
+///
+/// Unlike a server, it finds a skipped field without [`Replicated::restored`] only when it loads a
+/// snapshot.
 #[derive(Clone, Debug, Default)]
 pub struct Typed<S>(pub S);
 
@@ -147,16 +164,64 @@ pub struct Typed<S>(pub S);
 pub(crate) const UPGRADE: &str =
     "start this node with a release of the application that knows this data";
 
+const DIFFERS: &str = "the decoded state differs; check the serde attributes of its types, or \
+    leave the field out of `Replicated::digest`";
+
 impl<S: Replicated> Typed<S> {
-    /// Refuses an initial state that a snapshot could not bring back.
-    pub(crate) fn check_initial(&mut self) -> Result<(), StateMachineError> {
+    /// Refuses an initial state that a snapshot could not bring back, and returns whether its type
+    /// has the hook. Only a call shows that, and the hook may rely on a real `old`.
+    pub(crate) fn check_initial(&mut self) -> Result<Hook, StateMachineError> {
         let bytes = encode_state(&self.0).map_err(unusable)?;
-        let (_, may_skip) = decode_snapshot::<S>(&bytes).map_err(unusable)?;
-        // Only a call shows whether `restored` is implemented, and it may rely on a real `old`.
-        if may_skip && skipping_type(&self.0).is_some() {
-            self.restore(bytes.into())?;
+        let (copy, may_skip) = decode_snapshot(&bytes).map_err(unusable)?;
+        IS_INITIAL.set(true);
+        let hook = catch_unwind(AssertUnwindSafe(|| self.replace(copy, may_skip)));
+        IS_INITIAL.set(false);
+        hook.unwrap_or_else(|panic| resume_unwind(panic))
+    }
+
+    /// Replaces the state by a decoded one, and fails if that has lost a field.
+    fn replace(&mut self, state: S, may_skip: bool) -> Result<Hook, StateMachineError> {
+        let old = std::mem::replace(&mut self.0, state);
+        LACKS_HOOK.set(None);
+        self.0.restored(old);
+        if LACKS_HOOK.get() != Some(TypeId::of::<S>()) {
+            return Ok(Hook::Implemented);
         }
-        Ok(())
+        // The search takes longer than the restore.
+        if may_skip && let Some(name) = skipping_type(&self.0) {
+            return Err(unusable(lost_field(name)));
+        }
+        Ok(Hook::Missing)
+    }
+
+    /// Returns the snapshot as a chunk. Reading it fails if `restore` would refuse or change the
+    /// state, because a snapshot replaces the log.
+    pub(crate) fn checked_snapshot(&self, hook: Hook) -> Result<Chunks, StateMachineError> {
+        let state = encode_state(&self.0).map_err(unusable)?;
+        // A sequence that reads back in another order may be a set. Comparisons warn of it.
+        let digest = unordered(&self.0, S::digest).map_err(unusable)?;
+        // This runs on the snapshot's thread, and delays no command.
+        Ok(Chunks::new(std::iter::once_with(move || {
+            let read_back = || {
+                let (copy, may_skip) = decode_snapshot(&state).map_err(|why| why.to_string())?;
+                if unordered(&copy, S::digest).map_err(|why| why.to_string())? != digest {
+                    return Err(DIFFERS.into());
+                }
+                if may_skip
+                    && hook == Hook::Missing
+                    && let Some(name) = into_skipping_type(copy)
+                {
+                    return Err(lost_field(name));
+                }
+                Ok(())
+            };
+            match with_room(read_back) {
+                Ok(()) => Ok(state),
+                Err(why) => Err(unusable(format!(
+                    "the snapshot could not be restored: {why}"
+                ))),
+            }
+        })))
     }
 
     /// Returns the digest as a chunk. Reading it makes the round trip that tells lists from sets,
@@ -203,23 +268,7 @@ impl<S: Replicated> StateMachine for Typed<S> {
     }
 
     fn snapshot(&self) -> Result<Chunks, StateMachineError> {
-        let state = encode_state(&self.0).map_err(unusable)?;
-        // A sequence that reads back in another order may be a set. Comparisons warn of it.
-        let digest = unordered(&self.0, S::digest).map_err(unusable)?;
-        // A snapshot replaces the log, so it must be readable. This runs on the snapshot's thread and delays no command.
-        Ok(Chunks::new(std::iter::once_with(move || {
-            let read = || unordered(&decode_state(&state)?, S::digest);
-            let why = match with_room(read) {
-                Ok(copy) if copy == digest => return Ok(state),
-                Ok(_) => {
-                    "the decoded state differs; check the serde attributes of its types, or leave the field out of `Replicated::digest`".into()
-                }
-                Err(error) => error.to_string(),
-            };
-            Err(StateMachineError::new(format!(
-                "the snapshot could not be restored: {why}"
-            )))
-        })))
+        self.checked_snapshot(Hook::Unknown)
     }
 
     fn restore(&mut self, snapshot: Chunks) -> Result<(), StateMachineError> {
@@ -232,26 +281,19 @@ impl<S: Replicated> StateMachine for Typed<S> {
                 .map(|state| (state, true))
                 .ok_or_else(|| unusable(format!("{error}; {UPGRADE}")))
         })?;
-        let old = std::mem::replace(&mut self.0, state);
-        LACKS_HOOK.set(None);
-        self.0.restored(old);
-
-        // The search takes longer than the restore.
-        if may_skip
-            && LACKS_HOOK.get() == Some(TypeId::of::<S>())
-            && let Some(name) = skipping_type(&self.0)
-        {
-            return Err(unusable(format!(
-                "`{name}` has a field that serde skips, so a snapshot resets it; fill it in \
-                 `Replicated::restored`, or implement that with an empty body if the default is right"
-            )));
-        }
-        Ok(())
+        self.replace(state, may_skip).map(drop)
     }
 
     fn comparable_bytes(&self) -> Result<Option<Chunks>, StateMachineError> {
         self.comparable(false, drop).map(Some)
     }
+}
+
+fn lost_field(name: &str) -> String {
+    format!(
+        "`{name}` has a field that serde skips, so a snapshot resets it; fill it in \
+         `Replicated::restored`, or implement that with an empty body if the default is right"
+    )
 }
 
 fn unusable(error: impl ToString) -> StateMachineError {

@@ -6,7 +6,6 @@
 //! through the one [`Reader`], and the generic methods only call the visitor.
 
 use std::any::type_name;
-use std::collections::BTreeSet;
 
 use rmp_serde::MSGPACK_EXT_STRUCT_NAME;
 use serde::de::value::{MapAccessDeserializer, SeqDeserializer, U32Deserializer};
@@ -16,6 +15,7 @@ use serde::de::{
 
 use super::error::{Error, Error::DepthLimitExceeded};
 use super::leaf::Leaf;
+use super::skipped::Search;
 use super::stack::admits_level;
 use super::{MAX_DEPTH, NIL, SOME};
 
@@ -36,9 +36,8 @@ pub(super) struct Reader<'de> {
     pub(super) ignored_at: Option<usize>,
     /// The variants of the latest enum.
     pub(super) variants: Names,
-    /// The fields that `skip_serializing_if` has omitted. Setting them starts the search for
-    /// `skipping`.
-    pub(super) omitted: Option<&'de BTreeSet<&'static str>>,
+    /// Setting this starts the search for `skipping`.
+    pub(super) search: Option<&'de Search>,
     /// A struct that is larger than the fields that it has read.
     pub(super) skipping: Option<&'static str>,
     /// The [`Items::size`] of the latest map.
@@ -368,9 +367,9 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
         V: Visitor<'de>,
     {
         let value = self.deserialize_any(visitor);
-        if let Some(omitted) = self.omitted
+        if let Some(search) = self.search
             && self.size < size_of::<V::Value>()
-            && is_skipping(type_name::<V>(), fields, omitted)
+            && search.is_skipping(type_name::<V>(), fields)
         {
             self.skipping = Some(type_name::<V::Value>());
         }
@@ -405,12 +404,6 @@ fn text(bytes: &[u8], may_be_bytes: bool) -> Result<Leaf<'_>> {
 #[cold]
 fn incomplete() -> Error {
     Error::custom("the value is incomplete")
-}
-
-/// Returns whether a struct that is larger than its `fields` must have a skipped one.
-fn is_skipping(visitor: &str, fields: Names, omitted: &BTreeSet<&str>) -> bool {
-    // A visitor that is not derived may compute fields.
-    visitor.contains("__Visitor") && !fields.iter().any(|field| omitted.contains(field))
 }
 
 /// A variant without content.
@@ -452,10 +445,8 @@ impl<'de> de::MapAccess<'de> for &mut Items<'_, 'de> {
     }
 
     fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value> {
-        if self.reader.omitted.is_some() {
-            // An enum with `tag` and `content` poses as a struct, and a unit variant has only a
-            // tag.
-            let is_tag = type_name::<S::Value>().ends_with("__Field");
+        if let Some(search) = self.reader.search {
+            let is_tag = search.is_tag(type_name::<S::Value>());
             let size = size_of::<S::Value>().next_multiple_of(self.align);
             self.size = self.size.saturating_add(if is_tag { !0 } else { size });
         }

@@ -12,34 +12,41 @@ use crate::api::Step;
 use crate::durable::Result;
 use crate::encoding::stack::{is_exhausted, with_room};
 use crate::encoding::{encode_answer, encode_state, failure};
-use crate::replicated::{Replicated, Typed, decode_entry};
+use crate::replicated::{Hook, Replicated, Typed, decode_entry};
 use crate::runtime::lock;
 
-/// A state in memory. It need not be `Sync`, so only a mutable borrow can go to a thread with a
-/// larger stack. It is `None` once it has been dropped there.
-pub(crate) struct InMemory<S: Replicated>(RefCell<Option<Typed<S>>>);
+/// A state in memory.
+pub(crate) struct InMemory<S: Replicated> {
+    /// It need not be `Sync`, so only a mutable borrow can go to a thread with a larger stack. It
+    /// is `None` once it has been dropped there.
+    slot: RefCell<Option<Typed<S>>>,
+    hook: Hook,
+}
 
 const PRESENT: &str = "only the drop takes the state";
 
 impl<S: Replicated> InMemory<S> {
     pub(crate) const fn new(initial: S) -> Self {
-        Self(RefCell::new(Some(Typed(initial))))
+        Self {
+            slot: RefCell::new(Some(Typed(initial))),
+            hook: Hook::Unknown,
+        }
     }
 
     /// Returns the state, unless a snapshot could not bring it back.
     pub(crate) fn checked(initial: S) -> Result<Self> {
-        let state = Self::new(initial);
-        state.walk(|it| Ok(it.check_initial()?))?;
+        let mut state = Self::new(initial);
+        state.hook = state.walk(|it| Ok(it.check_initial()?))?;
         Ok(state)
     }
 
     fn state(&mut self) -> &mut S {
-        &mut self.0.get_mut().as_mut().expect(PRESENT).0
+        &mut self.slot.get_mut().as_mut().expect(PRESENT).0
     }
 
     /// Runs work that passes over the whole state, and that can be repeated.
     fn walk<T: Send>(&self, work: impl Fn(&mut Typed<S>) -> Result<T> + Sync) -> Result<T> {
-        let mut slot = self.0.borrow_mut();
+        let mut slot = self.slot.borrow_mut();
         let state = slot.as_mut().expect(PRESENT);
         with_room(|| work(state))
     }
@@ -66,11 +73,12 @@ impl<S: Replicated> App for InMemory<S> {
     }
 
     fn query(&self, query: &Bytes) -> Bytes {
-        self.0.borrow().as_ref().expect(PRESENT).query(query)
+        self.slot.borrow().as_ref().expect(PRESENT).query(query)
     }
 
     fn snapshot(&self) -> Result<Chunks> {
-        self.walk(|it| Ok(it.snapshot()?))
+        let hook = self.hook;
+        self.walk(|it| Ok(it.checked_snapshot(hook)?))
     }
 
     fn restore(&mut self, snapshot: Chunks) -> Result<()> {
@@ -96,7 +104,7 @@ impl<S: Replicated> App for InMemory<S> {
 
 impl<S: Replicated> Drop for InMemory<S> {
     fn drop(&mut self) {
-        let slot = self.0.get_mut();
+        let slot = self.slot.get_mut();
         with_room(|| drop(slot.take_if(|it| may_drop(&it.0))));
         // The system has refused the stack, and a leak is better than an abort.
         std::mem::forget(slot.take());

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use synod::test::MemoryCluster;
 use synod::{Replicated, StartError};
 
+use crate::pods::Log;
 use crate::support::{assert_says, replicated, soon};
 
 #[derive(Default, Serialize, Deserialize)]
@@ -70,10 +71,32 @@ async fn a_skipped_field_without_the_hook_fails_the_first_start() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_node_takes_a_snapshot_that_loses_a_field_but_loads_it_only_with_the_hook() {
+async fn a_node_writes_no_snapshot_that_it_would_refuse_and_says_why() {
+    let (cluster, log) = (MemoryCluster::new(1), Log::default());
+    let node = cluster.node(1).node(|it| it.snapshot_every_entries(10));
+    let server = log.start(node, Hotel::default()).await;
+    for guest in 0..20 {
+        server.client().submit((guest, 0)).await.unwrap();
+    }
+    let why = "::Room` has a field that serde skips";
+    log.says(&["a snapshot has failed", why]).await;
+    assert_says(server.node().snapshot().await, why);
+    cluster.crash(1).await;
+
+    let server = cluster.node(1).start(Hotel::default()).await.unwrap();
+    assert_eq!(server.client().query(&()).await, Ok(20));
+    server.shutdown().await.unwrap();
+
+    let server = cluster.node(1).start(Corrected::default()).await.unwrap();
+    assert_eq!(server.client().query(&()).await, Ok(20));
+    server.node().snapshot().await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_loads_a_snapshot_that_loses_a_field_only_with_the_hook() {
     for bytes in [0, 33 << 20] {
         let cluster = MemoryCluster::new(1);
-        let server = cluster.node(1).start(Hotel::default()).await.unwrap();
+        let server = cluster.node(1).start(Corrected::default()).await.unwrap();
         server.client().submit((7, bytes)).await.unwrap();
         server.node().snapshot().await.unwrap();
         server.shutdown().await.unwrap();
@@ -88,6 +111,34 @@ async fn a_node_takes_a_snapshot_that_loses_a_field_but_loads_it_only_with_the_h
         assert_eq!(server.client().query(&()).await, Ok(1));
         server.shutdown().await.unwrap();
     }
+}
+
+/// A state whose skipped field fits into padding, so that no node finds it.
+#[derive(Serialize, Deserialize)]
+struct Padded {
+    count: u64,
+    is_open: bool,
+    #[serde(skip)]
+    setting: u8,
+}
+
+replicated!(Padded, () => (), () => u8,
+    fn apply(&mut self, (): ()) {}
+
+    fn query(&self, (): &()) -> u8 {
+        self.setting
+    }
+);
+
+#[tokio::test(start_paused = true)]
+async fn a_state_without_the_hook_runs_on_its_initial_value() {
+    let initial = Padded {
+        count: 0,
+        is_open: true,
+        setting: 7,
+    };
+    let server = MemoryCluster::new(1).node(1).start(initial).await.unwrap();
+    assert_eq!(server.client().query(&()).await, Ok(7));
 }
 
 #[derive(Default, Serialize, Deserialize)]
