@@ -29,7 +29,9 @@
 //! ```
 //!
 //! - A token grows with the index of its entry, so tokens grow through failovers and restarts. They
-//!   begin at the time of the first command in microseconds, so store them in 64 bits.
+//!   begin at the time of the first command in microseconds, so store them in 64 bits. After the
+//!   start of a node, they
+//!   [rise to the clock](crate::manual::operating::backup#fencing-tokens-on-copies-of-directories).
 //! - A holder keeps its lock through an outage that is shorter than about half of its time-to-live. [`replicated`] explains
 //!   when the lease of a failed holder ends, and has the limits. While any lease exists, the log gets ten ticks a second.
 //! - Waiters are served in their order. A release hands the lock to the next one in the same entry,

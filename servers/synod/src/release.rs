@@ -15,6 +15,9 @@ pub(crate) const TYPES_OF_TABLES: &str = "types of tables";
 /// lacks it.
 pub(crate) const SECRET: &str = "secret";
 
+/// The capability of a node that lets fencing tokens rise to the clock.
+pub(crate) const RISING_TOKENS: &str = "rising tokens";
+
 /// The release of the application on a node.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub(crate) struct Release {

@@ -24,6 +24,8 @@ pub(crate) enum ServiceControl {
     Restored(Restore),
     /// States that at least this time has passed since the restore with this key.
     Elapsed { key: u64, time: Duration },
+    /// Lets the fencing tokens rise to this time in microseconds, unless they are beyond it.
+    RaiseTokens { unix_ms: u64 },
 }
 
 impl ServiceControl {
@@ -44,6 +46,7 @@ synod_core::codec! {
         0 => Begin { unix_ms },
         1 => Restored(restore),
         2 => Elapsed { key, time as nanos },
+        3 => RaiseTokens { unix_ms },
     };
 }
 
@@ -60,6 +63,7 @@ mod tests {
             (ServiceControl::Begin { unix_ms: 1 }, 0, &numbers[..8]),
             (ServiceControl::Restored(restore), 1, &numbers),
             (ServiceControl::Elapsed { key: 1, time }, 2, &numbers),
+            (ServiceControl::RaiseTokens { unix_ms: 1 }, 3, &numbers[..8]),
         ] {
             assert_eq!(control.command(), [&[2, 0xff, tag], body].concat());
             assert_eq!(ServiceControl::parse(&control.command()), Some(control));

@@ -11,6 +11,9 @@ use synod_core::codec::formats::nanos;
 /// The start of 2026, in ms since the Unix epoch. A clock that shows an earlier time was not set.
 const EARLIEST_MS: u64 = 1_767_225_600_000;
 
+/// The number below which a double holds each integer. As microseconds, it is in the year 2255.
+const EXACT: u64 = 1 << 53;
+
 /// The beginning of a cluster that was restored or recovered, and so may have lost entries.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(crate) struct Restore {
@@ -48,6 +51,21 @@ pub(crate) const fn starting_time(agreed_ms: u64, random: u64) -> u64 {
     }
 }
 
+/// Returns the least token after an entry that raises tokens to this time. Tokens never fall, so a
+/// time that is certainly wrong must not use up their range.
+pub(super) const fn least_token(unix_ms: u64) -> Option<u64> {
+    match unix_ms.checked_mul(1000) {
+        Some(micros @ ..EXACT) => Some(micros),
+        Some(_) | None => None,
+    }
+}
+
+/// Returns whether a token must rise to `least`. One that no [`starting_time`] has set goes back to
+/// format 1, and stays small because its users may rely on that.
+pub(super) const fn must_rise(token: u64, least: u64) -> bool {
+    EARLIEST_MS / 2 * 1000 <= token && token < least
+}
+
 /// The past in format 1.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Past {
@@ -71,6 +89,14 @@ impl Past {
         self.last = skip(unix_ms, self.last);
         self.offset = self.last.wrapping_sub(index.0);
         LogIndex(self.last)
+    }
+
+    /// Lets the indexes continue from `least` at an entry, if they [must](must_rise).
+    pub(super) const fn raise_indexes(&mut self, index: LogIndex, least: u64) {
+        if must_rise(index.0.wrapping_add(self.offset), least) {
+            self.last = least;
+            self.offset = least.wrapping_sub(index.0);
+        }
     }
 }
 

@@ -42,6 +42,8 @@ pub(super) struct Moment<'a> {
     /// The time since the restore, if there was one. In format 1, wall clocks have measured it.
     pub(super) since_restore: Option<Duration>,
     pub(super) restore: Option<Restore>,
+    /// The time in microseconds to which tokens have last risen, or 0. `index` includes that.
+    pub(super) least_token: u64,
     /// `None` in format 1.
     pub(super) precautions: Option<&'a mut Precautions>,
 }

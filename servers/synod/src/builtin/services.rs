@@ -10,14 +10,14 @@ use bytes::Bytes;
 use synod_core::{Decode, Encode as _, LogIndex};
 
 use super::control::ServiceControl;
-use super::past::{Past, Precautions, Restore, skip};
+use super::past::{Past, Precautions, Restore, least_token, skip};
 use super::request::BuiltIn;
 use super::service::{Moment, Service};
 use crate::durable;
 use crate::encoding::failure;
 
 /// The past, and the bytes of each started service with its tag. The format precedes it, and in
-/// format 2 the [`Precautions`].
+/// format 2 the [`Precautions`]. Format 3 has the least token after those.
 type Checkpoint = (Past, Vec<(u8, Bytes)>);
 
 /// The services that have started. Equal calls give equal states.
@@ -27,6 +27,8 @@ pub(crate) struct Services {
     past: Past,
     /// `None` in format 1, which has the rules of 0.1.4.
     precautions: Option<Precautions>,
+    /// The time in microseconds to which tokens have last risen. It is 0 before format 3.
+    least_token: u64,
     /// The watches of lock clients on this node.
     #[cfg(feature = "lock")]
     pub(crate) watches: synod_lock::backend::Wakeups,
@@ -48,6 +50,7 @@ impl Services {
             index: self.past.advance(index),
             since_restore: self.since_restore(unix_ms),
             restore: self.past.restore,
+            least_token: self.least_token,
             precautions: self.precautions.as_mut(),
         };
         let state = self.started.get_mut(&service).expect("it has started");
@@ -81,6 +84,13 @@ impl Services {
                     && let Some(precautions) = &mut self.precautions
                 {
                     precautions.since_restore = time.max(precautions.since_restore);
+                }
+            }
+            ServiceControl::RaiseTokens { unix_ms: time } => {
+                self.begin(index, unix_ms, time);
+                if let Some(least) = least_token(time) {
+                    self.least_token = self.least_token.max(least);
+                    self.past.raise_indexes(index, least);
                 }
             }
         }
@@ -151,7 +161,10 @@ impl Services {
         }
         Ok(match self.precautions {
             None => (1_u8, checkpoint).to_bytes(),
-            Some(precautions) => (2_u8, (precautions, checkpoint)).to_bytes(),
+            Some(precautions) => match self.least_token {
+                0 => (2_u8, (precautions, checkpoint)).to_bytes(),
+                least => ((3_u8, precautions), (least, checkpoint)).to_bytes(),
+            },
         })
     }
 
@@ -160,15 +173,20 @@ impl Services {
         self.started.clear();
         self.past = Past::default();
         self.precautions = None;
+        self.least_token = 0;
         if input.is_empty() {
             return Ok(());
         }
         let later = "a later release of synod has stored the services; start that release";
-        self.precautions = match u8::decode(input)? {
-            1 => None,
-            2 => Some(Precautions::decode(input)?),
+        match u8::decode(input)? {
+            1 => {}
+            2 => self.precautions = Some(Precautions::decode(input)?),
+            3 => {
+                self.precautions = Some(Precautions::decode(input)?);
+                self.least_token = u64::decode(input)?;
+            }
             _ => return Err(later.into()),
-        };
+        }
         let (past, snapshots) = Checkpoint::decode(input)?;
         for (tag, snapshot) in snapshots {
             let service = BuiltIn::from_tag(tag).ok_or(later)?;
@@ -268,5 +286,51 @@ mod tests {
         let mut read = Services::default();
         read.load(&mut checkpoint.clone()).unwrap();
         assert_eq!(read.checkpoint().unwrap(), checkpoint);
+    }
+
+    #[test]
+    fn a_checkpoint_of_format_3_has_these_bytes() {
+        let mut services = Services::default();
+        services.control(LogIndex(6), 0, ServiceControl::Begin { unix_ms: 8 });
+        services.control(LogIndex(7), 0, ServiceControl::RaiseTokens { unix_ms: 9 });
+        let checkpoint = services.checkpoint().unwrap();
+        let golden = "03 401f000000000000 0000000000000000 0000000000000000 0000000000000000
+            2823000000000000 00 3a1f000000000000 401f000000000000 00000000";
+        assert_eq!(
+            format!("{checkpoint:x}"),
+            String::from_iter(golden.split_whitespace())
+        );
+        let mut read = Services::default();
+        read.load(&mut checkpoint.clone()).unwrap();
+        assert_eq!(read.checkpoint().unwrap(), checkpoint);
+    }
+
+    #[test]
+    fn tokens_rise_to_a_later_time_that_can_be_right() {
+        const START_MS: u64 = 1_800_000_000_000;
+        let mut services = Services::default();
+        services.control(LogIndex(1), 0, ServiceControl::Begin { unix_ms: START_MS });
+        let raised = (START_MS + 5) * 1000;
+        for (index, unix_ms, token) in [
+            (2, START_MS + 5, raised),
+            (3, START_MS + 5, raised + 1),
+            (4, START_MS, raised + 2),
+            (5, 6 * START_MS, raised + 3),
+            (6, u64::MAX, raised + 4),
+        ] {
+            services.control(LogIndex(index), 0, ServiceControl::RaiseTokens { unix_ms });
+            assert_eq!(services.past.advance(LogIndex(index)).0, token);
+            assert_eq!(services.least_token, raised);
+        }
+    }
+
+    #[test]
+    fn tokens_from_format_1_stay_small() {
+        let mut services = Services::default();
+        (services.apply(LogIndex(1), 0, BuiltIn::Locks, &"?".into())).unwrap();
+        let unix_ms = 1_800_000_000_000;
+        services.control(LogIndex(2), 0, ServiceControl::Begin { unix_ms });
+        services.control(LogIndex(3), 0, ServiceControl::RaiseTokens { unix_ms });
+        assert_eq!(services.past.advance(LogIndex(4)), LogIndex(4));
     }
 }

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use synod_core::{Decode as _, Encode as _, LogIndex};
 
-use super::past::{Precautions, Restore};
+use super::past::{Precautions, Restore, must_rise};
 use super::service::{Moment, Service, admit_lease};
 use crate::encoding::{decode, encode_answer, encode_state, failure};
 use crate::replicated::{Replicated, Typed};
@@ -162,13 +162,22 @@ impl Records {
         // The caller derives its token from the version that it has read, and an earlier cluster
         // may have given the tokens from 1 on. After the conflict, it reads a greater version.
         let Command::WriteRecord { name, expected, .. } = &grant.write;
-        if *expected == 0 && name != RESTORED {
-            return Ok(
-                match create(self, name, Bytes::new(), precautions.first_version) {
-                    Response::Written | Response::Conflict => Response::Conflict,
-                    Response::Full => Response::Full,
-                },
-            );
+        if name == RESTORED {
+            return Ok(Response::Conflict);
+        }
+        // Entries that a copy of the data directory lacks may have given the next tokens.
+        if let Some(Versioned(version, _)) = self.records.get_mut(name)
+            && must_rise(*version, at.least_token)
+        {
+            *version = at.least_token;
+            return Ok(Response::Conflict);
+        }
+        if *expected == 0 {
+            let skipped = precautions.first_version.max(at.least_token);
+            return Ok(match create(self, name, Bytes::new(), skipped) {
+                Response::Written | Response::Conflict => Response::Conflict,
+                Response::Full => Response::Full,
+            });
         }
         Ok(self.write(at, grant.write))
     }

@@ -1,5 +1,7 @@
 //! The first requests for a built-in service: all members must have it, it gets the newest format,
-//! and it must know of a restore.
+//! it must know of a restore, and its tokens rise to the clock.
+
+use std::sync::atomic::Ordering::Relaxed;
 
 use synod_core::client::ClientAnswer;
 use synod_core::replicated_log::Status;
@@ -11,8 +13,8 @@ use super::gate::{GOSSIP, Gate};
 use super::readiness::Readiness;
 use crate::builtin::{BuiltIn, Restore, ServiceControl, starting_time};
 use crate::failure::{Failure, FailureKind};
-use crate::membership::{voter_clocks, without_capability};
-use crate::release::FORMAT_2;
+use crate::membership::{is_known_without, voter_clocks, without_capability};
+use crate::release::{FORMAT_2, RISING_TOKENS};
 use crate::runtime::{fresh_seed, lock};
 use crate::wire::{ATTEMPT, SLOW_SYNCS};
 
@@ -41,6 +43,9 @@ pub(crate) async fn open(
     let has_started = has_started(gate, service);
     if (has_started || is_command) && !gate.engine.has_format_2() {
         begin_format(gate).await.ok_or(ClientAnswer::NotLeader)?;
+    }
+    if is_command {
+        raise_tokens(gate).await.ok_or(ClientAnswer::NotLeader)?;
     }
     if has_started {
         gate.doors.open(service);
@@ -97,6 +102,42 @@ async fn note_restore(gate: &Gate, status: &Status) -> Option<()> {
 async fn begin_format(gate: &Gate) -> Option<()> {
     let unix_ms = starting_time(agreed_time(gate).await?, fresh_seed());
     propose(gate, ServiceControl::Begin { unix_ms }).await
+}
+
+/// Raises the fencing tokens to the clock, once after each start. Returns `None` if that is not
+/// possible now.
+///
+/// A cluster whose nodes all start on copies of their directories cannot know that it has granted
+/// later tokens. But each of its commands passes a node that has started since.
+async fn raise_tokens(gate: &Gate) -> Option<()> {
+    let _turn = gate.doors.raising.lock().await;
+    if gate.doors.has_raised.load(Relaxed) {
+        return Some(());
+    }
+    let unix_ms = agreed_time(gate).await?;
+    // Any other member would stop at the entry.
+    if all_raise_tokens(gate).await {
+        propose(gate, ServiceControl::RaiseTokens { unix_ms }).await?;
+    }
+    gate.doors.has_raised.store(true, Relaxed);
+    Some(())
+}
+
+/// Returns whether all members can raise tokens. It waits for the announcements after a restart.
+async fn all_raise_tokens(gate: &Gate) -> bool {
+    let deadline = gate.runtime.now() + GOSSIP;
+    loop {
+        {
+            let contacts = &lock(&gate.lifecycle).contacts;
+            if without_capability(contacts, RISING_TOKENS).is_none() {
+                return true;
+            }
+            if is_known_without(contacts, RISING_TOKENS) || gate.runtime.now() >= deadline {
+                return false;
+            }
+        }
+        gate.runtime.sleep(GOSSIP / 50).await;
+    }
 }
 
 /// Makes sure that all members keep the order of commands, or returns the answer to such a command.

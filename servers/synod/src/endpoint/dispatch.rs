@@ -95,7 +95,7 @@ impl Endpoint {
             ..call.response(answer)
         };
         let (readiness, is_command) = (&self.operations.readiness, call.command().is_some());
-        if !gate.doors.is_open(service)
+        if !gate.doors.admits(service, is_command)
             && let Err(answer) = Box::pin(open(gate, readiness, service, is_command)).await
         {
             return refuse(answer);

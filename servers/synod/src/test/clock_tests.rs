@@ -1,4 +1,4 @@
-//! New clusters whose clocks differ. All nodes of a test have one clock, so the tests shift the
+//! Clusters whose clocks differ. All nodes of a test have one clock, so the tests shift the
 //! readings from which the nodes learn the time of a majority.
 
 use std::time::Duration;
@@ -68,4 +68,20 @@ async fn a_clock_that_is_corrected_before_the_first_command_of_one_voter_counts(
         AHEAD.take();
         assert_time(&server, 0).await;
     }
+}
+
+#[cfg(feature = "lock")]
+#[tokio::test(start_paused = true)]
+async fn one_wrong_clock_does_not_raise_the_fencing_tokens() {
+    // Node 1 gets the command, and its clock is a year ahead of the others.
+    AHEAD.set(vec![("node-2", -YEAR_MS), ("node-3", -YEAR_MS)]);
+    let cluster = MemoryCluster::new(3);
+    let start =
+        |_, node: crate::ServerBuilder| node.service(crate::BuiltIn::Locks).start(Stamps::<0>);
+    let servers = cluster.start(start).await.unwrap();
+    let locks = crate::lock::Locks::start(servers[0].client().locks()).unwrap();
+    let held = locks.acquire("job", Duration::from_secs(10)).await.unwrap();
+    let agreed_ms = unix_ms(lockstep::system_time()).saturating_add_signed(-YEAR_MS);
+    let error_ms = agreed_ms.abs_diff(held.fence().token().0 / 1000);
+    assert!(error_ms < 5000, "{error_ms}");
 }

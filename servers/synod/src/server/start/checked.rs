@@ -8,7 +8,7 @@ use crate::endpoint::Rules;
 use crate::engine::App;
 use crate::error::StartError;
 use crate::membership::Setup;
-use crate::release::{FORMAT_2, SECRET};
+use crate::release::{FORMAT_2, RISING_TOKENS, SECRET};
 use crate::runtime::Runtime;
 use crate::server::builder::{Adjustments, ServerBuilder, WrapStorage, adjusted, ignored_settings};
 use crate::server::protocol::Builders;
@@ -58,6 +58,7 @@ impl Checked {
         if app.is_typed() {
             rules.release.add_capability(FORMAT_2);
             rules.release.add_capability(SECRET);
+            rules.release.add_capability(RISING_TOKENS);
         }
         let setup = validation::check(&settings, rules.release.clone())?;
         check_group(&settings)?;

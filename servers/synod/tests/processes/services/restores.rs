@@ -3,21 +3,23 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
-use synod::core::Encode as _;
+use bytes::Bytes;
 use synod::core::session::SessionCommand;
+use synod::core::{Chunks, Encode as _, LogIndex, StateMachine, StateMachineError};
 use synod::id::{Layout, Seats, Segments, TokioClock};
 use synod::lock::{Locks, Token};
 use synod::store::Store as _;
+use synod::test::MemoryCluster;
 use synod::{Client, Server};
 use synod_testkit::recording::{pack, unpack};
 use synod_testkit::wait::eventually;
 use tokio::time::Instant;
 
-use super::{HOUR, SECOND, try_lock, with_all};
+use super::{HOUR, SECOND, start_all, try_lock, with_all};
 use crate::fake::{Command, Disk};
 use crate::pods::Pods;
 use crate::support::{
-    Counters, PATIENCE, Site, assert_says, on_all, open_locks, patient, serve, soon,
+    Counters, PATIENCE, Site, all_ready, assert_says, on_all, open_locks, patient, serve, soon,
 };
 
 async fn founded() -> (Site, Server<Counters>) {
@@ -185,6 +187,94 @@ async fn a_recovery_from_a_cold_copy_repeats_no_id_and_fences_the_former_holder(
         }
     })
     .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_on_an_old_copy_repeats_no_token_and_its_counters_do_not_leap() {
+    /// Runs the node, and returns the first and the last token of each lock, and a ticket.
+    async fn run(site: &Site, names: &[&str]) -> (Vec<[Token; 2]>, u64) {
+        tokio::time::sleep(SECOND).await;
+        let server = serve(with_all(site.node(1))).await;
+        let client = patient(&server);
+        // A query comes first, and must not take the place of the first command.
+        client.store().read("job").await.unwrap();
+        let mut tokens = Vec::new();
+        for name in names {
+            for locks in both_locks(&client) {
+                let first = take_briefly(&locks, name, SECOND).await;
+                tokens.push([first, take_briefly(&locks, name, SECOND).await]);
+            }
+        }
+        let ticket = next_ticket(&client).await;
+        server.shutdown().await.unwrap();
+        (tokens, ticket)
+    }
+    let site = Site::new(1);
+    run(&site, &["job"]).await;
+    let copy = pack("node", &site.data(1));
+    let (lost, _) = run(&site, &["job", "new"]).await;
+
+    std::fs::remove_dir_all(site.data(1)).unwrap();
+    unpack(&copy, "node", &site.data(1));
+    let (tokens, ticket) = run(&site, &["job", "new"]).await;
+    for ([first, _], [_, last]) in tokens.into_iter().zip(lost) {
+        assert!(first > last, "{first} after {last}");
+    }
+    assert_eq!(ticket, 1001);
+}
+
+/// The state of a member that announces no capability.
+struct Inert;
+
+impl StateMachine for Inert {
+    fn apply(&mut self, _: LogIndex, _: &Bytes) -> Bytes {
+        Bytes::new()
+    }
+
+    fn query(&self, _: &Bytes) -> Bytes {
+        Bytes::new()
+    }
+
+    fn snapshot(&self) -> Result<Chunks, StateMachineError> {
+        Err(StateMachineError::new("it has no state"))
+    }
+
+    fn restore(&mut self, _: Chunks) -> Result<(), StateMachineError> {
+        Ok(())
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn tokens_rise_only_if_all_members_can_apply_that_entry() {
+    let cluster = MemoryCluster::new(3);
+    let node = |k| cluster.node(k).verify_every(None);
+    let servers = start_all(&cluster, |it| with_all(it).verify_every(None)).await;
+    all_ready(&servers).await;
+    let first = try_lock(&patient(&servers[0]), "a", 1, SECOND)
+        .await
+        .unwrap();
+    servers[2].shutdown().await.unwrap();
+    let earlier = node(3).start_raw(Inert).await.unwrap();
+    earlier.ready(PATIENCE).await.unwrap();
+
+    let distance_after_restart = async |server: &Server<Counters>, name| {
+        server.shutdown().await.unwrap();
+        tokio::time::sleep(SECOND).await;
+        let server = serve(with_all(node(1))).await;
+        let fence = try_lock(&patient(&server), name, 1, SECOND).await.unwrap();
+        (server, fence.token().0 - first.token().0)
+    };
+    let (server, distance) = distance_after_restart(&servers[0], "b").await;
+    assert!(distance < 1000, "{distance}");
+
+    earlier.shutdown().await.unwrap();
+    let later = serve(with_all(node(3))).await;
+    later.ready(PATIENCE).await.unwrap();
+    let (server, distance) = distance_after_restart(&server, "c").await;
+    assert!(distance > 1_000_000, "{distance}");
+    server.ready(PATIENCE).await.unwrap();
+    let found = cluster.client().build_admin().unwrap().verify().await;
+    assert_eq!(found.unwrap().majority.len(), 3);
 }
 
 #[tokio::test(start_paused = true)]
