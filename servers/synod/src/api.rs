@@ -87,6 +87,8 @@ pub(crate) struct Step {
     pub(crate) draws: u64,
     /// Their key, once the cluster has one.
     pub(crate) secret: Option<Secret>,
+    /// Whether no entry has raised the limit of the keys in tables yet.
+    pub(crate) has_short_keys: bool,
     /// Whether the default of `Replicated::apply` has made this context.
     pub(crate) is_implicit: bool,
     /// The entry that has listed the builds of the members. Before the first one, no table stores its

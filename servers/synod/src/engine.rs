@@ -222,6 +222,8 @@ impl Engine {
         self.shared.version.store(records.version(), Relaxed);
         let has_format_2 = records.format_2_since().is_some();
         self.shared.has_format_2.store(has_format_2, Relaxed);
+        let has_short_keys = self.options.build_of_tables.is_some() && !records.has_long_keys();
+        self.shared.has_short_keys.store(has_short_keys, Relaxed);
         self.shared.listing.update(&records, &self.options);
         self.shared.secret.update(&records);
         self.shared.clock.store(self.sessions.clock(), Relaxed);
@@ -333,6 +335,11 @@ impl Engine {
             }
             Control::Secret(secret) => {
                 (self.shared.secret).settle(&mut self.shared.lock().records, secret);
+                Ok(())
+            }
+            Control::LongKeys => {
+                self.shared.lock().records.allow_long_keys();
+                self.shared.has_short_keys.store(false, Relaxed);
                 Ok(())
             }
             Control::ReadAll => {

@@ -18,6 +18,9 @@ pub(crate) const SECRET: &str = "secret";
 /// The capability of a node that lets fencing tokens rise to the clock.
 pub(crate) const RISING_TOKENS: &str = "rising tokens";
 
+/// The capability of a node whose tables take keys of more than 256 bytes.
+pub(crate) const LONG_KEYS: &str = "long keys";
+
 /// The release of the application on a node.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub(crate) struct Release {

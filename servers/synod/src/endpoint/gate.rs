@@ -21,7 +21,7 @@ use crate::encoding::{decode, failure, reading, variant, variants};
 use crate::engine::{Control, Shared, failures};
 use crate::failure::{Failure, FailureKind};
 use crate::membership::{Lifecycle, View, has_one_version, is_known_without, without_capability};
-use crate::release::{Build, Release, SECRET, TYPES_OF_TABLES};
+use crate::release::{Build, LONG_KEYS, Release, SECRET, TYPES_OF_TABLES};
 use crate::runtime::{Runtime, lock};
 use crate::secret::Secret;
 use crate::wire::{ATTEMPT, SLOW_SYNCS};
@@ -62,6 +62,8 @@ pub(crate) struct Gate {
     pub(crate) proposed_builds: futures::lock::Mutex<Vec<Build>>,
     /// Lets this node propose one secret at a time.
     pub(crate) secret_turn: futures::lock::Mutex<()>,
+    /// Whether this node has put the entry for long keys into the log.
+    pub(crate) proposed_long_keys: futures::lock::Mutex<bool>,
     /// The queue for members of other builds. Each entry belongs to a request under way.
     pub(crate) questions: mpsc::UnboundedSender<Question>,
     pub(crate) doors: Doors,
@@ -127,9 +129,9 @@ impl Gate {
             return Some(ClientAnswer::NotLeader);
         }
         // Otherwise a mistake in the first command after a rollout would stop all nodes.
-        if self.engine.listing.lacks_own()
+        if (self.engine.listing.lacks_own() || self.engine.has_short_keys())
             && self.engine.has_begun()
-            && !Box::pin(self.list_builds()).await
+            && !Box::pin(self.prepare_tables()).await
         {
             return Some(ClientAnswer::NotLeader);
         }
@@ -163,9 +165,29 @@ impl Gate {
         })
     }
 
-    /// Puts the builds of the members into the log, if this node's tables need that. Returns `false` if
-    /// no leader has committed the entry.
-    pub(crate) async fn list_builds(&self) -> bool {
+    /// Puts the entries into the log that this node's tables need before a command. Returns `false`
+    /// if no leader has committed them.
+    pub(crate) async fn prepare_tables(&self) -> bool {
+        self.list_builds().await && self.allow_long_keys().await
+    }
+
+    /// Raises the limit of keys once all members can. Another member would fail the commands that
+    /// the others apply.
+    async fn allow_long_keys(&self) -> bool {
+        if !self.engine.has_short_keys()
+            || without_capability(&lock(&self.lifecycle).contacts, LONG_KEYS).is_some()
+        {
+            return true;
+        }
+        let mut proposed = self.proposed_long_keys.lock().await;
+        if !*proposed {
+            *proposed = self.propose_timeless(&Control::LongKeys).await;
+        }
+        *proposed
+    }
+
+    /// Puts the builds of the members into the log, unless it has that of this node.
+    async fn list_builds(&self) -> bool {
         if !self.engine.listing.lacks_own() {
             return true;
         }
@@ -330,7 +352,7 @@ impl Gate {
     }
 
     /// Raises the version of the cluster as far as the members allow, after its origin and the
-    /// list of builds.
+    /// entries for its tables.
     pub(crate) async fn raise(&self) -> Result<(), String> {
         // Such a node knows neither, and would take its cluster for a new one.
         if self.engine.database.is_lost() {
@@ -341,8 +363,8 @@ impl Gate {
         {
             return Err("no leader has committed the origin".into());
         }
-        if !self.list_builds().await {
-            return Err("no leader has committed the list of builds".into());
+        if !self.prepare_tables().await {
+            return Err("no leader has committed the entries that prepare the tables".into());
         }
         if self.upgrade().is_none() {
             return Ok(());

@@ -56,6 +56,8 @@ pub(crate) enum Control {
     /// Names the node whose state serves after a comparison without a majority. The `Checkpoint`
     /// follows.
     TieBreak(Verification, NodeId),
+    /// Raises the limit of the keys in tables.
+    LongKeys,
 }
 
 /// The transfer of a state from a donor to a receiver.
@@ -108,6 +110,7 @@ impl BuiltIn {
             Control::Builds(builds) => format!("the members run the builds {builds:?}"),
             Control::Secret(_) => "the secret of the random numbers".into(),
             Control::TieBreak(_, it) => format!("the state of node {} serves", it.0),
+            Control::LongKeys => "tables take long keys".into(),
         })
     }
 }
@@ -131,6 +134,7 @@ synod_core::codec! {
         12 => Reminder(transfer),
         13 => Secret(secret),
         14 => TieBreak(found, node),
+        15 => LongKeys,
     };
 }
 
@@ -163,6 +167,7 @@ mod tests {
                 14,
                 &[0; 29],
             ),
+            (Control::LongKeys, 15, &[]),
             (Control::Tick(1), 10, &numbers[..8]),
             (
                 Control::Restored(Restore { key: 1, unix_ms: 2 }),

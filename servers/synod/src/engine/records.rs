@@ -9,6 +9,7 @@
 //! | `k` | the secret of the random numbers, see `secret.rs` |
 //! | `y` | the builds that the members of a cluster with tables run, see `builds.rs` |
 //! | `Y` | the failures of those builds, see `failures.rs` |
+//! | `L` | none: tables take long keys |
 //! | `b` | the last entry that no later node may replay (an upgrade, a skipped entry, or a first failure on tables), and the version then |
 //! | `o` | the origin of this database, until other nodes are known to have its content |
 //! | `O` | the origin of the cluster |
@@ -58,6 +59,14 @@ impl Records {
 
     pub(super) fn begin_format_2(&mut self, index: LogIndex) {
         self.set(b"e".into(), Some(index.to_bytes()));
+    }
+
+    pub(super) fn has_long_keys(&self) -> bool {
+        self.all.contains_key(&b"L"[..])
+    }
+
+    pub(super) fn allow_long_keys(&mut self) {
+        self.set(b"L".into(), Some(Bytes::new()));
     }
 
     pub(crate) fn last_old(&self) -> LogIndex {

@@ -280,6 +280,7 @@ fn attempt<S, T>(
 ) -> Result<Option<T>> {
     tx.stores_types = cx.step.builds_since > LogIndex::START;
     tx.has_secret = cx.step.secret.is_some();
+    tx.has_short_keys = cx.step.has_short_keys;
     let outcome = catch_unwind(AssertUnwindSafe(|| work(tx, cx)));
     tx.check()?;
     match outcome {

@@ -5,7 +5,7 @@
 //! [`digest`](crate::encoding::digest) of the value, so it is equal in two releases that encode a
 //! value differently. From the entry on that gives the cluster its secret, and so shows that all
 //! members can do so, the hash leaves out empty fields, which only one of two releases may have. The
-//! limit of new keys begins there, too.
+//! limit of new keys begins there, too, and a later entry raises it.
 
 use std::any::type_name;
 use std::fmt::{self, Display};
@@ -29,10 +29,13 @@ use crate::encoding::{decode, digest, encode_answer, without_empty_fields};
 /// The longest key, with the name of its table. The engine takes 64 KiB.
 pub(super) const MAX_KEY_BYTES: usize = 32 << 10;
 
-/// The longest key of a new row. The engine never evicts the top level of a file's index, which has
-/// a whole key for each 4 KiB of the level below. That is up to 0.5 % of the file with this limit,
-/// 6 % with keys of 1 kB, and the whole file with keys of 4 kB.
-const MAX_NEW_KEY_BYTES: usize = 256;
+/// The longest key of a new row: a text of 1,024 bytes, with room for the name of its table and
+/// further parts. The engine never evicts the top level of a file's index, which has a whole key
+/// for each 4 KiB of the level below. With keys of 4 kB, that would be as large as the file.
+const MAX_NEW_KEY_BYTES: usize = 1280;
+
+/// That limit until all members know the greater one.
+const MAX_SHORT_KEY_BYTES: usize = 256;
 
 /// The longest encoded value.
 const MAX_VALUE_BYTES: usize = 64 << 20;
@@ -42,7 +45,9 @@ const MAX_VALUE_BYTES: usize = 64 << 20;
 ///
 /// A set in a value must be [known or declared](crate::encoding#lists-and-sets), or the nodes differ.
 /// The type of the values may change as [`encoding`](crate::encoding#changes-of-types) allows. A key
-/// has up to 256 bytes together with the name of the table, and an encoded value up to 64 MiB.
+/// has up to 1,280 bytes together with the name of the table, so a text of 1,024 bytes fits.
+/// [Long keys take memory](crate::manual::using::tables#limits-and-costs). An encoded value has up
+/// to 64 MiB.
 ///
 /// Each method may block, and fails if the disk does or the table
 /// [has other types](crate::manual::using::tables#mistakes-in-a-schema).
@@ -165,11 +170,15 @@ impl<K: Key, V: Serialize + DeserializeOwned> Table<K, V> {
             |why: &dyn Display| Error(format!("cannot insert into the table {name:?}: {why}"));
         let key = self.stored_key(key);
         let encoded = encode_answer(value).map_err(|why| refuse(&why))?;
-        let has_short_limit = tx.has_secret
-            && key.len() > MAX_NEW_KEY_BYTES
+        let new_limit = match tx.has_short_keys {
+            true => MAX_SHORT_KEY_BYTES,
+            false => MAX_NEW_KEY_BYTES,
+        };
+        let has_new_limit = tx.has_secret
+            && key.len() > new_limit
             && (key.len() > MAX_KEY_BYTES || tx.get(&key)?.is_none());
-        let key_limit = if has_short_limit {
-            MAX_NEW_KEY_BYTES
+        let key_limit = if has_new_limit {
+            new_limit
         } else {
             MAX_KEY_BYTES
         };

@@ -76,6 +76,8 @@ pub struct Transaction {
     pub(super) stores_types: bool,
     /// Whether the cluster has its secret, from which on hashes and keys have new rules.
     pub(super) has_secret: bool,
+    /// Whether no entry has raised the limit of new keys yet.
+    pub(super) has_short_keys: bool,
     /// The declarations through which the present command has inserted rows.
     pub(super) writers: Vec<Declaration>,
     /// The keys that the present command has written, each with its earlier write.
@@ -168,6 +170,7 @@ impl Transaction {
             written_bytes: 0,
             stores_types: false,
             has_secret: false,
+            has_short_keys: false,
             writers: Vec::new(),
             undo: BTreeMap::new(),
         }

@@ -47,20 +47,14 @@ impl OnTables for Files {
     }
 }
 
-/// Stores rows with the longest keys that a cluster accepts.
+/// Stores rows whose keys have so many bytes.
 #[tokio::main(flavor = "current_thread", start_paused = true)]
-async fn fill(directory: &Path, rows: usize) {
+async fn fill(directory: &Path, rows: usize, key_bytes: usize) {
     let node = MemoryCluster::new(1).node(1).verify_every(None);
     let server = node.start_durable(Tables::<Files>::open(directory).unwrap());
     let server = server.await.unwrap();
-    // The limit begins with an entry that the first command causes.
-    let client = patient(&server);
-    client.submit((0, 256)).await.unwrap().unwrap();
-    let mut key_bytes = 4096;
-    while client.submit((rows, key_bytes)).await.unwrap().is_err() {
-        key_bytes /= 2;
-    }
-    assert!(key_bytes >= 256, "{key_bytes}");
+    let filled = patient(&server).submit((rows, key_bytes)).await;
+    filled.unwrap().unwrap();
     server.shutdown().await.unwrap();
 }
 
@@ -76,16 +70,19 @@ fn open(directory: &Path) -> (Tables<Files>, impl Fn() -> usize) {
     (tables, heap)
 }
 
-pub(crate) fn the_longest_new_keys_take_five_megabytes_for_each_gigabyte() {
+/// The page on tables has these figures.
+pub(crate) fn keys_take_a_bounded_share_of_their_rows_in_memory() {
     let (few, more) = (500, 3000);
-    let [small, large] = [few, more].map(|rows| {
-        let directory = tempfile::tempdir().unwrap();
-        fill(directory.path(), rows);
-        directory
-    });
-    let (_small, heap) = open(small.path());
-    let most = heap() + (more - few) * ROW_BYTES / 200;
-    let (_large, heap) = open(large.path());
-    // A compaction may follow the opening, and has buffers until it ends.
-    retry(heap, |bytes| *bytes <= most);
+    for (key_bytes, megabytes_per_gigabyte) in [(256, 5), (1024 + KEY_OVERHEAD, 70), (1280, 100)] {
+        let [small, large] = [few, more].map(|rows| {
+            let directory = tempfile::tempdir().unwrap();
+            fill(directory.path(), rows, key_bytes);
+            directory
+        });
+        let (_small, heap) = open(small.path());
+        let most = heap() + (more - few) * ROW_BYTES * megabytes_per_gigabyte / 1000;
+        let (_large, heap) = open(large.path());
+        // A compaction may follow the opening, and has buffers until it ends.
+        retry(heap, |bytes| *bytes <= most);
+    }
 }

@@ -32,7 +32,7 @@ use synod_testkit::process::under_memory_cap;
 use synod_testkit::trials::{self, Trial, needing, plain};
 use tokio::time::timeout;
 
-use crate::long_keys::the_longest_new_keys_take_five_megabytes_for_each_gigabyte;
+use crate::long_keys::keys_take_a_bounded_share_of_their_rows_in_memory;
 use crate::support::{PATIENCE, Site, soon};
 
 #[global_allocator]
@@ -60,7 +60,7 @@ fn main() -> ExitCode {
     ];
     // First, so that no thread of another test changes the heap.
     let keys = synod_testkit::trials![plain;
-        the_longest_new_keys_take_five_megabytes_for_each_gigabyte,
+        keys_take_a_bounded_share_of_their_rows_in_memory,
     ];
     let all = keys.into_iter().chain(crowds).chain(idle).chain(others);
     // In sequence, so that each test has all files of the process.

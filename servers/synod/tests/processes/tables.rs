@@ -303,7 +303,7 @@ async fn a_command_that_fails_or_exceeds_a_limit_has_no_effect_and_stops_no_node
         (Step::Unreadable, "cannot insert into the table \"lossy\""),
         (
             Step::Insert(long(), Bytes::new()),
-            "the key has 70008 bytes, and the limit is 256",
+            "the key has 70008 bytes, and the limit is 1280",
         ),
         (
             timer(&"n".repeat(70_000)),

@@ -8,7 +8,7 @@ use crate::endpoint::Rules;
 use crate::engine::App;
 use crate::error::StartError;
 use crate::membership::Setup;
-use crate::release::{FORMAT_2, RISING_TOKENS, SECRET};
+use crate::release::{FORMAT_2, LONG_KEYS, RISING_TOKENS, SECRET};
 use crate::runtime::Runtime;
 use crate::server::builder::{Adjustments, ServerBuilder, WrapStorage, adjusted, ignored_settings};
 use crate::server::protocol::Builders;
@@ -59,6 +59,7 @@ impl Checked {
             rules.release.add_capability(FORMAT_2);
             rules.release.add_capability(SECRET);
             rules.release.add_capability(RISING_TOKENS);
+            rules.release.add_capability(LONG_KEYS);
         }
         let setup = validation::check(&settings, rules.release.clone())?;
         check_group(&settings)?;

@@ -94,6 +94,7 @@ pub(super) async fn serve<L: Log>(joined: Joined<L>, in_use: &InUse, ended: Rele
         doors: Doors::default(),
         proposed_builds: Vec::new().into(),
         secret_turn: ().into(),
+        proposed_long_keys: false.into(),
         rules: parts.rules,
         time_deadline: OnceLock::new(),
         has_time: false.into(),

@@ -201,7 +201,7 @@ async fn raise_version(endpoint: &Endpoint) {
         } else {
             // This node may have passed the leader's list while it ran another build.
             if gate.engine.has_begun() {
-                gate.list_builds().await;
+                gate.prepare_tables().await;
             }
             task.idle();
         }
@@ -236,7 +236,7 @@ async fn fire_timers(endpoint: &Endpoint) {
         // An isolated node may ignore its entries, so its timers would stay due.
         if !endpoint.leads()
             || gate.engine.is_isolated()
-            || !gate.list_builds().await
+            || !gate.prepare_tables().await
             || !gate.settle_secret().await
         {
             task.idle();

@@ -155,6 +155,34 @@ async fn continue_on(cluster: Cluster) {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn the_limit_of_keys_rises_at_one_entry_after_the_last_member_is_upgraded() {
+    let cluster = unpack_cluster("0d6dc23b", &[1, 2, 3]);
+    let start = async |id| {
+        let tables = Tables::<Notes>::open(directory(&cluster, id)).unwrap();
+        soon(cluster.node(id).start_durable(tables)).await.unwrap()
+    };
+    let (first, _second) = tokio::join!(start(1), start(2));
+    let put = async |letter: &str| {
+        let command = Command::Put(letter.repeat(1024), 0);
+        patient(&first).submit(command).await.unwrap()
+    };
+    assert_says(put("a").await, "the limit is 256");
+
+    // This node must fail that command, too.
+    let third = start(3).await;
+    eventually(async || put("b").await.is_ok()).await;
+    cluster.assert_agreement().await;
+
+    // It has stored the limit, so it applies a command that it has missed.
+    third.shutdown().await.unwrap();
+    drop(third);
+    assert_eq!(put("c").await, Ok(()));
+    let third = start(3).await;
+    third.ready(PATIENCE).await.unwrap();
+    cluster.assert_agreement().await;
+}
+
 /// In a cluster, a node could hide unreadable tables by a repair from a peer.
 #[test]
 fn the_tables_of_each_node_have_the_rows_before_its_marker() {

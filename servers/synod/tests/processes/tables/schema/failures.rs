@@ -279,12 +279,12 @@ async fn a_new_key_has_a_limit_and_an_earlier_one_stays_writable() {
     drop(tables);
 
     let server = nodes.start::<Till<0>>(1).await;
-    assert_eq!(submit(&server, Sum::Store(248)).await, Ok(0));
-    let text = "the key has 257 bytes, and the limit is 256";
-    assert_says(submit(&server, Sum::Store(249)).await, text);
+    assert_eq!(submit(&server, Sum::Store(1272)).await, Ok(0));
+    let text = "the key has 1281 bytes, and the limit is 1280";
+    assert_says(submit(&server, Sum::Store(1273)).await, text);
     assert_eq!(submit(&server, Sum::Store(5000)).await, Ok(0));
     assert_eq!(submit(&server, Sum::Delete(5000)).await, Ok(0));
-    assert_says(submit(&server, Sum::Store(5000)).await, "the limit is 256");
+    assert_says(submit(&server, Sum::Store(5000)).await, "the limit is 1280");
 }
 
 #[test]
