@@ -9,6 +9,7 @@ mod database;
 pub(crate) mod failures;
 pub(crate) mod feed_page;
 mod freezes;
+mod healing;
 mod history;
 mod hosted;
 mod in_memory;

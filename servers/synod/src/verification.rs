@@ -16,7 +16,8 @@ pub enum Divergence {
     Report,
     /// The node also answers no client, is not ready and hands over the leadership, until a later
     /// comparison finds that it agrees again. It keeps voting, and the clients in its process go
-    /// through another node.
+    /// through another node. After a release with a higher `VERSION`, it copies the state that
+    /// serves, once.
     #[default]
     Isolate,
     /// The node isolates itself, and replaces its state by that of a node in the majority. With a

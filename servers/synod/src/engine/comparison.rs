@@ -172,6 +172,9 @@ impl Engine {
             let differs = Some(digest) != serving;
             state.records.set_suspect(node, is_needed && differs);
         }
+        if let Some(node) = self.node {
+            state.records.end_healing(node, &found);
+        }
         // Once its origin agrees with the others again, a copy may take part in comparisons.
         if let Some((node, origin)) = self.node.zip(state.records.faulty_origin())
             && origin != node
@@ -252,6 +255,7 @@ impl Engine {
             return Err(EXISTING_DATA.into());
         }
         let outcome = if self.receive(parts)? {
+            self.shared.lock().records.note_copy();
             self.commit(index)?;
             // No log repeats a repair. An operator who rebuilds one database after the other could
             // otherwise lose all of them in one power cut.

@@ -76,6 +76,9 @@ pub(super) fn upgrade(
         engine.shared.version.store(version, Relaxed);
         engine.shared.change(|state| {
             state.records.set_version(version);
+            if had_begun {
+                state.records.begin_healing(index);
+            }
             // In a new cluster, no command has had other rules.
             (state.records).mark_old(if had_begun { index } else { LogIndex::START });
             state.news.push(News::Upgraded { index, version });

@@ -22,6 +22,7 @@
 //! | `F` | the index after which the feed is complete, and its size |
 //! | `m`, node | none: the node is a suspect: it was last found in the minority, or not on the side that a tie-break chose |
 //! | `x` | the isolated node whose state this is; unlike the others, it differs between nodes |
+//! | `u` | the last upgrade, until this node is in a majority after it: see `healing.rs`; it differs, too |
 //! | `r` | only in a database: the verdict that its replay has contradicted |
 //! | `c`, number | only in a snapshot or a database: a piece of the built-in services, see `hosted.rs` |
 //! | `h`; `s`, session | only in a database: see `stored.rs` |

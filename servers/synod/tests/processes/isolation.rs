@@ -12,6 +12,7 @@ use synod::{Admin, AdminError, Context, ReadLevel, Replicated, Server, ServerBui
 use synod_testkit::wait::eventually;
 use tokio::time::sleep;
 
+use crate::pods::Log;
 use crate::support::{PATIENCE, PROTOCOLS, all_ready, assert_says, id, patient, wait_for};
 
 /// Three regular comparisons of [`Jobs`].
@@ -292,6 +293,155 @@ async fn roll_out<const VERSION: u32>() {
         all_ready(&earlier[k as usize..]).await;
     }
     assert_eq!(admin.verify().await.unwrap().majority.len(), 3);
+}
+
+/// A release of [`Shop`] whose upgrade gives each unit one spelling.
+#[derive(Serialize, Deserialize)]
+struct LowerShop(Shop);
+
+impl Replicated for LowerShop {
+    type Command = ();
+    type Response = String;
+    type Query = ();
+    type Answer = String;
+
+    const VERSION: u32 = 1;
+
+    fn apply(&mut self, (): ()) -> String {
+        self.0.apply(())
+    }
+
+    fn upgrade(&mut self, _: &mut Context<Self>) {
+        self.0.unit.make_ascii_lowercase();
+    }
+
+    fn query(&self, (): &()) -> String {
+        self.0.query(&())
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_state_that_has_served_wins_although_an_upgrade_lets_the_others_agree() {
+    let (cluster, admin, earlier) = shops(["lb", "kg", "KG"], |_, it| it).await;
+    find_difference(&admin).await;
+    let (log, mut later) = (Log::default(), Vec::new());
+    for (k, server) in (1..).zip(&earlier) {
+        server.shutdown().await.unwrap();
+        let node = log.of(cluster.node(k), k);
+        later.push(node.start(LowerShop(shop(""))).await.unwrap());
+    }
+    all_ready(&later).await;
+    for server in &later {
+        let answer = patient(server).query_at(&(), ReadLevel::Stale).await;
+        assert_eq!(answer.unwrap(), "1 lb");
+    }
+    let has_copied = |node| log.has(&[node, "has replaced its state by that of node"]);
+    assert_eq!(["1: ", "2: ", "3: "].map(has_copied), [false, true, true]);
+}
+
+/// A release of [`Jobs`] that takes the least job from its version on, if it `IS_CORRECTED`.
+#[derive(Default, Serialize, Deserialize)]
+struct LaterJobs<const IS_CORRECTED: bool>(Jobs);
+
+impl<const IS_CORRECTED: bool> Replicated for LaterJobs<IS_CORRECTED> {
+    type Command = Option<u64>;
+    type Response = Option<u64>;
+    type Query = ();
+    type Answer = ();
+
+    const VERSION: u32 = 1;
+
+    fn apply_with(&mut self, new: Option<u64>, cx: &mut Context<Self>) -> Option<u64> {
+        if new.is_some() || !IS_CORRECTED || cx.version() < 1 {
+            return self.0.apply(new);
+        }
+        let least = *self.0.0.keys().min()?;
+        self.0.0.remove(&least);
+        Some(least)
+    }
+
+    fn query(&self, (): &()) {}
+}
+
+/// Three replicas of [`Jobs`] that all differ, and the jobs that their clients have got.
+struct Queue {
+    cluster: MemoryCluster,
+    admin: Admin,
+    log: Log,
+    taken: BTreeSet<u64>,
+}
+
+impl Queue {
+    /// Lets the replicas differ, and gives the nodes the next release in this order.
+    async fn roll_out<const IS_CORRECTED: bool>(
+        order: [u64; 3],
+    ) -> (Self, Vec<Server<LaterJobs<IS_CORRECTED>>>) {
+        let cluster = MemoryCluster::new(3);
+        let earlier = cluster.start(|_, node| node.start(Jobs::default())).await;
+        let earlier = earlier.unwrap();
+        all_ready(&earlier).await;
+        let mut queue = Self {
+            admin: cluster.client().build_admin().unwrap(),
+            cluster,
+            log: Log::default(),
+            taken: BTreeSet::new(),
+        };
+        queue.admin.transfer(id(&earlier[0])).await.unwrap();
+        let added = patient(&earlier[0]).submit_all((0..300).map(Some));
+        assert!(added.all(async |it| it.is_ok()).await);
+        queue.take(&earlier[0]).await;
+        find_difference(&queue.admin).await;
+
+        let mut later = Vec::new();
+        for k in order {
+            assert_eq!(queue.copies(), 0, "the old effect lasts until the upgrade");
+            earlier[k as usize - 1].shutdown().await.unwrap();
+            let node = queue.log.of(queue.cluster.node(k), k);
+            later.push(node.start(LaterJobs::default()).await.unwrap());
+            if later.len() < 3 {
+                queue.take(&later[0]).await;
+            }
+            sleep(COMPARED).await;
+        }
+        all_ready(&later).await;
+        assert_eq!(queue.copies(), 2, "{}", queue.log.text());
+        (queue, later)
+    }
+
+    async fn take<S: Replicated<Command = Option<u64>, Response = Option<u64>>>(
+        &mut self,
+        server: &Server<S>,
+    ) {
+        for _ in 0..15 {
+            let job = patient(server).submit(None).await.unwrap().unwrap();
+            assert!(self.taken.insert(job), "job {job} was handed out twice");
+        }
+    }
+
+    fn copies(&self) -> usize {
+        self.log.text().matches("has replaced its state").count()
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_corrected_release_heals_all_replicas_and_hands_out_no_job_twice() {
+    for order in [[1, 2, 3], [3, 2, 1]] {
+        let (mut queue, later) = Queue::roll_out::<true>(order).await;
+        for server in &later {
+            queue.take(server).await;
+        }
+        assert_eq!(queue.admin.verify().await.unwrap().majority.len(), 3);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_release_that_keeps_the_mistake_gives_each_node_only_one_copy() {
+    let (mut queue, later) = Queue::roll_out::<false>([1, 2, 3]).await;
+    queue.take(&later[0]).await;
+    find_difference(&queue.admin).await;
+    sleep(Duration::from_secs(120)).await;
+    assert_eq!(queue.copies(), 2);
+    assert_eq!(serving(&later).await.iter().filter(|it| **it).count(), 1);
 }
 
 #[tokio::test(start_paused = true)]

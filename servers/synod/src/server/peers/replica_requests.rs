@@ -13,13 +13,18 @@ use super::links::Links;
 use super::peer_request::{PeerRequest, Responder};
 use crate::durable;
 use crate::endpoint::{Endpoint, Gate};
+use crate::engine::failures::failed_upgrade;
 use crate::engine::{Control, Part, Transfer};
 use crate::failure::SPARED;
+use crate::release::TYPES_OF_TABLES;
 use crate::runtime::lock;
 use crate::verification::Verification;
 
 /// The pauses before a request is repeated.
 const PAUSES: Backoff = Backoff::new(Duration::from_millis(2), Duration::from_millis(500));
+
+/// The reason why a digest does not count during a rollout.
+const OTHER_ROWS: &str = "its rows may have another form until the version of the cluster rises";
 
 /// The members of the cluster, as the server of `endpoint` reaches them.
 #[derive(Clone, Copy)]
@@ -119,6 +124,8 @@ pub(crate) async fn compare_without(
         false => (node, members.digest(node, index).await),
     };
     let mut found = Verification::new(index, &status.voters, join_all(nodes.map(ask)).await);
+    keep_serving_state(gate, &mut found);
+    excuse_rows_of_rollout(gate, &mut found);
     let agreed = gate.engine.lock().comparisons.agreed.clone();
     let earlier = found.compared().map(|node| agreed.get(&node).copied());
     found.agreed = earlier.min().flatten();
@@ -130,6 +137,47 @@ pub(crate) async fn compare_without(
     let verdict = Control::Checkpoint(found.clone(), gate.rules.release.version);
     gate.propose(&verdict).await?;
     Ok(found)
+}
+
+/// Returns whether this node has a higher `VERSION` than its cluster. So have all that it compares.
+fn is_in_rollout(gate: &Gate) -> bool {
+    // A witness, or a node without its database, knows no version of the cluster.
+    gate.engine.has_begun() && gate.engine.version() < gate.rules.release.version
+}
+
+/// Leaves out the digests that would isolate nodes with tables during a rollout. Each node has
+/// begun to write rows in their new form at another entry, so sound nodes differ, and their
+/// isolation would halt the rollout. The first comparison after the upgrade finds the difference.
+fn excuse_rows_of_rollout(gate: &Gate, found: &mut Verification) {
+    if !is_in_rollout(gate)
+        || !gate.rules.release.has_capability(TYPES_OF_TABLES)
+        || failed_upgrade(&gate.engine).is_some()
+    {
+        return;
+    }
+    let suspects = gate.engine.lock().records.suspects();
+    let chosen = winner_of_tie(gate, found).and_then(|it| found.digest_of(it));
+    let serving = chosen.or_else(|| found.serving(&suspects));
+    let differs = |it: &mut (NodeId, u64)| Some(it.1) != serving && !suspects.contains(&it.0);
+    let excused = found.digests.extract_if(.., differs);
+    (found.not_compared).extend(excused.map(|(node, _)| (node, OTHER_ROWS.into())));
+}
+
+/// Lets no majority of suspects displace the state that serves, from a rollout until the nodes have
+/// healed. A corrected release may bring the suspects to one state, but clients have got their
+/// results from the other.
+fn keep_serving_state(gate: &Gate, found: &mut Verification) {
+    let is_in_rollout = is_in_rollout(gate);
+    let records = &gate.engine.lock().records;
+    let suspects = records.suspects();
+    let absent = found.not_compared.iter().map(|(node, _)| *node);
+    let has_serving_node = (found.compared().chain(absent)).any(|it| !suspects.contains(&it));
+    if (is_in_rollout || records.is_healing())
+        && has_serving_node
+        && found.majority.iter().all(|it| suspects.contains(it))
+    {
+        found.majority.clear();
+    }
 }
 
 /// Returns the node whose state is to serve, if nodes that serve differ and there is no majority.

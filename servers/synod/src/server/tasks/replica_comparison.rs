@@ -40,7 +40,7 @@ pub(crate) async fn run(members: Members<'_>, options: &Options, observer: &Obse
         record_early(members.endpoint),
         read_all(members.endpoint, options.verify_every.is_some()),
         replica_repair::hand_over(members.endpoint),
-        replica_repair::run(members, options.divergence, observer),
+        replica_repair::run(members, options, observer),
     );
 }
 

@@ -17,12 +17,12 @@ use super::application::OTHER_BUILD;
 use crate::durable::Result;
 use crate::endpoint::Endpoint;
 use crate::endpoint::relay::sound_peers;
-use crate::engine::{Control, Intake, Part, Reader, State, Transfer, contained};
+use crate::engine::{Control, Intake, Options, Part, Reader, State, Transfer, contained};
 use crate::runtime::{Runtime, fresh_seed, lock};
 use crate::server::peers::peer_request::PART;
 use crate::server::peers::replica_requests::{Members, compare};
 use crate::server::reporter::event::{Event, Observer};
-use crate::verification::Divergence;
+use crate::verification::{Divergence, Verification};
 use crate::wire::ATTEMPT;
 
 /// The most parts in one inquiry, which are also read from a frozen state at once.
@@ -66,12 +66,90 @@ pub(crate) async fn hand_over(endpoint: &Endpoint) {
     }
 }
 
+/// Lets one repair run at a time, because the engine has one inbox.
+type Turn = futures::lock::Mutex<()>;
+
+/// Repairs this node as far as its setting and the upgrades allow, until it ends.
+pub(crate) async fn run(members: Members<'_>, options: &Options, observer: &Observer) {
+    let turn = Turn::new(());
+    // The engine waits for the donor, which it cannot do on the driver's thread.
+    let healing = options.may_block.then(|| heal(members, &turn, observer));
+    futures::join!(
+        follow_setting(members, options.divergence, &turn, observer),
+        OptionFuture::from(healing),
+    );
+}
+
+/// Copies the state that serves if this node differs after an upgrade.
+async fn heal(members: Members<'_>, turn: &Turn, observer: &Observer) -> Option<()> {
+    let (endpoint, engine) = (members.endpoint, &members.endpoint.gate.engine);
+    let is_due = |state: &mut State| {
+        let is_running = !(state.has_ended || state.is_leaving || engine.is_replaying());
+        (is_running && engine.is_isolated() && state.records.may_copy()).then_some(())
+    };
+    let mut attempt = 0;
+    loop {
+        engine.wait(is_due).await?;
+        let outcome = copy_serving_state(members, turn, observer).await;
+        if let Err(why) = outcome {
+            observer(&Event::Notice(format!(
+                "waits for the state that serves: {why}"
+            )));
+            endpoint
+                .runtime
+                .sleep(PAUSES.delay(attempt, fresh_seed()))
+                .await;
+            attempt += 1;
+        } else {
+            attempt = 0;
+        }
+    }
+}
+
+async fn copy_serving_state(members: Members<'_>, turn: &Turn, observer: &Observer) -> Result<()> {
+    let (endpoint, engine) = (members.endpoint, &members.endpoint.gate.engine);
+    let serving = |found: &Verification| found.serving(&engine.lock().records.suspects());
+    let turn = turn.lock().await;
+    let found = compare(members).await?;
+    if !engine.is_isolated() || !engine.lock().records.may_copy() {
+        return Ok(());
+    }
+    let digest = serving(&found);
+    let donors = Vec::from_iter(found.compared().filter(|it| found.digest_of(*it) == digest));
+    let choice = (fresh_seed() as usize).checked_rem(donors.len());
+    let donor = donors[choice.ok_or("no node that has it was compared")?];
+    receive(endpoint, donor, observer).await?;
+    drop(turn);
+
+    // Only a comparison ends the isolation, and the donor may be busy with another node.
+    let mut attempt = 0;
+    while engine.is_isolated() && !engine.lock().has_ended {
+        if let Ok(found) = compare(members).await
+            && found.digest_of(endpoint.node.node()).is_some()
+            && serving(&found).is_some()
+        {
+            break;
+        }
+        endpoint
+            .runtime
+            .sleep(PAUSES.delay(attempt, fresh_seed()))
+            .await;
+        attempt += 1;
+    }
+    Ok(())
+}
+
 /// Repairs this node whenever it is isolated, if that is the setting or it lacks its data.
-pub(crate) async fn run(members: Members<'_>, setting: Divergence, observer: &Observer) {
+async fn follow_setting(
+    members: Members<'_>,
+    setting: Divergence,
+    turn: &Turn,
+    observer: &Observer,
+) {
     let (endpoint, engine) = (members.endpoint, &members.endpoint.gate.engine);
     if setting != Divergence::Repair {
         while engine.isolation().await.is_some() && engine.lacks_data() {
-            if let Err(why) = repair(members, observer).await {
+            if let Err(why) = repair(members, turn, observer).await {
                 let what = if engine.lacks_import() {
                     "the imported data"
                 } else {
@@ -93,7 +171,7 @@ pub(crate) async fn run(members: Members<'_>, setting: Divergence, observer: &Ob
     let task = endpoint.task("repair");
     let mut attempt = 0;
     while engine.isolation().await.is_some() {
-        let outcome = repair(members, observer).await;
+        let outcome = repair(members, turn, observer).await;
         task.attempted(endpoint.runtime.now(), &outcome);
         attempt = if engine.is_isolated() { attempt + 1 } else { 0 };
         let pause = PAUSES.delay(attempt, fresh_seed());
@@ -127,7 +205,8 @@ async fn compare_until_known(members: Members<'_>) {
     }
 }
 
-async fn repair(members: Members<'_>, observer: &Observer) -> Result<()> {
+async fn repair(members: Members<'_>, turn: &Turn, observer: &Observer) -> Result<()> {
+    let _turn = turn.lock().await;
     let engine = &members.endpoint.gate.engine;
     // The isolation may date from before a restart, and the majority of that time may be gone.
     let found = compare(members).await?;
@@ -152,9 +231,6 @@ async fn repair(members: Members<'_>, observer: &Observer) -> Result<()> {
     let donor = donors[choice.ok_or(OTHER_BUILD)?];
 
     receive(members.endpoint, donor, observer).await?;
-    let donor = members.endpoint.label(donor);
-    let text = format!("has replaced its state by that of node {donor}");
-    observer(&Event::Warning(text));
     let found = compare(members).await?;
     if engine.is_isolated() {
         let found = found.with_labels(&members.endpoint.operations.peers.wording.labels());
@@ -216,10 +292,17 @@ async fn receive(endpoint: &Endpoint, from: NodeId, observer: &Observer) -> Resu
         .ok_or("the node has stopped")?
         .ok_or_else(incomplete)?;
     // No restart can bring a faulty state back from a marker.
-    if has_marker {
-        return Ok(());
+    if !has_marker {
+        // The intake keeps this node out of comparisons, which would end its isolation.
+        replace_snapshot(endpoint, index).await?;
     }
-    // The intake keeps this node out of comparisons, which would end its isolation.
+    let donor = endpoint.label(from);
+    let text = format!("has replaced its state by that of node {donor}");
+    observer(&Event::Warning(text));
+    Ok(())
+}
+
+async fn replace_snapshot(endpoint: &Endpoint, index: LogIndex) -> Result<()> {
     for attempt in 0.. {
         match endpoint.operations.cover(index).await {
             Err(SnapshotError::Stopped) => return Err("the node has stopped".into()),

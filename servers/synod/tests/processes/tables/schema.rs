@@ -38,8 +38,6 @@ enum Command {
     Credit(u8),
     /// Reads all accounts, and returns their number.
     Count,
-    /// Inserts each account again.
-    Rewrite,
     Clear,
     /// Inserts another type of key into `accounts`. Version 3 has a table for it.
     Nickname,
@@ -81,9 +79,6 @@ impl<K: Key + From<u8> + 'static, V: Account, const VERSION: u32> OnTables for B
                 return Ok(balance);
             }
             Command::Count => return Ok(all(tx)?.len() as u64),
-            Command::Rewrite => {
-                (all(tx)?.iter()).try_for_each(|(k, v)| accounts.insert(tx, k, v))?
-            }
             Command::Clear => _ = accounts.remove_range(tx, .., 100)?,
             Command::Bonus => Table::<K, V>::new("accounts").insert(tx, &7.into(), &1.into())?,
             Command::Nickname if cx.version() >= 3 => {

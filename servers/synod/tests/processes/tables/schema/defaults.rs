@@ -37,6 +37,13 @@ where
         later.push(nodes.start::<S>(id).await);
         let credit = patient(&later[0]).submit(Command::Credit(id as u8)).await;
         assert_eq!(credit, Ok(Ok(1)));
+        if id < 3 {
+            // A rollout goes on only while all nodes are ready.
+            _ = nodes.verify().await;
+            tokio::time::sleep(Duration::from_secs(2)).await;
+            all_ready(&later).await;
+            all_ready(&earlier[id as usize..]).await;
+        }
     }
     later
 }
@@ -60,16 +67,12 @@ async fn nor_does_it_without_a_new_version() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn inserting_each_row_again_ends_a_difference_by_another_default() {
+async fn all_nodes_serve_after_a_rollout_that_adds_another_default() {
     let nodes = Nodes::new(3);
     let later = roll::<Bank<u64, Limited, 2>>(&nodes).await;
-    let has_no_majority = async || match nodes.verify().await {
-        Err(AdminError::Diverged(found)) => found.digests.len() == 3 && found.majority.is_empty(),
-        _ => false,
-    };
-    eventually(has_no_majority).await;
-
-    submit(&later[0], Command::Rewrite).await.unwrap();
-    eventually(async || nodes.verify().await.is_ok_and(|agreeing| agreeing == 3)).await;
+    let copied = "has replaced its state by that of node";
+    eventually(async || nodes.log.text().matches(copied).count() == 2).await;
     all_ready(&later).await;
+    eventually(async || nodes.verify().await.is_ok_and(|agreeing| agreeing == 3)).await;
+    assert_eq!(submit(&later[0], Command::Count).await, Ok(3));
 }
