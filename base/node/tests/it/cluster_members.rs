@@ -105,7 +105,7 @@ async fn an_uncommitted_step_is_not_reported_as_done() {
     for follower in followers {
         cluster.network.mute(leader.node(), follower, true);
     }
-    let added = tokio::time::timeout(AT_ONCE, leader.reconfigure(Change::AddLearner(NEW)));
+    let added = timeout(AT_ONCE, leader.reconfigure(Change::AddLearner(NEW)));
     added.await.unwrap_err();
     for _ in 0..2 {
         assert_eq!(
