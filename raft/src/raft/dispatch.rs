@@ -10,7 +10,7 @@ use synod_core::machine::{StorageId, Ticket, TicketRange};
 // `admits`. `ServingNode` provides `refuse_read`. `StandingNode` provides `note_acknowledged`,
 // `on_standing` and `stop_for_loss`.
 use synod_core::replication::{
-    Decoded, Identified as _, ReplicaMessage, ReplicaNode as _, ServingNode as _, StandingNode as _,
+    Decoded, Identified as _, ReplicaMessage, ServingNode as _, StandingNode as _,
 };
 use synod_quorum::Verdict;
 

@@ -9,7 +9,7 @@ mod database;
 pub(crate) mod failures;
 pub(crate) mod feed_page;
 mod freezes;
-mod healing;
+pub(crate) mod healing;
 mod history;
 mod hosted;
 mod in_memory;
@@ -223,7 +223,8 @@ impl Engine {
         self.shared.version.store(records.version(), Relaxed);
         let has_format_2 = records.format_2_since().is_some();
         self.shared.has_format_2.store(has_format_2, Relaxed);
-        let has_short_keys = self.options.build_of_tables.is_some() && !records.has_long_keys();
+        let has_long_keys = records.all.contains_key(records::HAS_LONG_KEYS);
+        let has_short_keys = self.options.build_of_tables.is_some() && !has_long_keys;
         self.shared.has_short_keys.store(has_short_keys, Relaxed);
         self.shared.listing.update(&records, &self.options);
         self.shared.secret.update(&records);
@@ -339,7 +340,8 @@ impl Engine {
                 Ok(())
             }
             Control::LongKeys => {
-                self.shared.lock().records.allow_long_keys();
+                let key = records::HAS_LONG_KEYS.into();
+                self.shared.lock().records.set(key, Some(Bytes::new()));
                 self.shared.has_short_keys.store(false, Relaxed);
                 Ok(())
             }

@@ -4,9 +4,7 @@
 use synod_core::NodeId;
 // `Identified` provides `on_introduction`. `ReplicaNode` provides `admits`. `StandingNode` provides
 // `on_standing`.
-use synod_core::replication::{
-    Decoded, Identified as _, ReplicaMessage, ReplicaNode as _, StandingNode as _,
-};
+use synod_core::replication::{Decoded, Identified as _, ReplicaMessage, StandingNode as _};
 
 use super::MultiPaxos;
 use crate::log::message::Content;

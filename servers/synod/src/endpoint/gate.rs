@@ -129,7 +129,7 @@ impl Gate {
             return Some(ClientAnswer::NotLeader);
         }
         // Otherwise a mistake in the first command after a rollout would stop all nodes.
-        if (self.engine.listing.lacks_own() || self.engine.has_short_keys())
+        if (self.engine.listing.lacks_own() || self.engine.has_short_keys.load(Relaxed))
             && self.engine.has_begun()
             && !Box::pin(self.prepare_tables()).await
         {
@@ -174,7 +174,7 @@ impl Gate {
     /// Raises the limit of keys once all members can. Another member would fail the commands that
     /// the others apply.
     async fn allow_long_keys(&self) -> bool {
-        if !self.engine.has_short_keys()
+        if !self.engine.has_short_keys.load(Relaxed)
             || without_capability(&lock(&self.lifecycle).contacts, LONG_KEYS).is_some()
         {
             return true;

@@ -14,6 +14,7 @@ use xxhash_rust::xxh3::Xxh3;
 
 use super::control::Transfer;
 use super::freezes::Freeze;
+use super::healing;
 use super::origin::Origin;
 use super::panics::contained;
 use super::records::Records;
@@ -173,7 +174,7 @@ impl Engine {
             state.records.set_suspect(node, is_needed && differs);
         }
         if let Some(node) = self.node {
-            state.records.end_healing(node, &found);
+            healing::end(&mut state.records, node, &found);
         }
         // Once its origin agrees with the others again, a copy may take part in comparisons.
         if let Some((node, origin)) = self.node.zip(state.records.faulty_origin())
@@ -255,7 +256,7 @@ impl Engine {
             return Err(EXISTING_DATA.into());
         }
         let outcome = if self.receive(parts)? {
-            self.shared.lock().records.note_copy();
+            healing::note_copy(&mut self.shared.lock().records);
             self.commit(index)?;
             // No log repeats a repair. An operator who rebuilds one database after the other could
             // otherwise lose all of them in one power cut.

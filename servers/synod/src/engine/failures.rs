@@ -19,6 +19,7 @@ use synod_core::{Encode as _, LogIndex};
 
 use super::Engine;
 use super::builds::FAILURES;
+use super::healing;
 use super::panics::naming;
 use super::shared::{News, Shared};
 use crate::api::Step;
@@ -77,7 +78,7 @@ pub(super) fn upgrade(
         engine.shared.change(|state| {
             state.records.set_version(version);
             if had_begun {
-                state.records.begin_healing(index);
+                healing::begin(&mut state.records, index);
             }
             // In a new cluster, no command has had other rules.
             (state.records).mark_old(if had_begun { index } else { LogIndex::START });

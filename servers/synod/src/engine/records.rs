@@ -45,6 +45,9 @@ pub(crate) struct Records {
     pub(super) changed: BTreeSet<Vec<u8>>,
 }
 
+/// The key of an empty record, from the entry on that has raised the limit of the keys in tables.
+pub(super) const HAS_LONG_KEYS: &[u8] = b"L";
+
 impl Records {
     pub(crate) fn version(&self) -> u32 {
         self.get(b"v").unwrap_or(0)
@@ -60,14 +63,6 @@ impl Records {
 
     pub(super) fn begin_format_2(&mut self, index: LogIndex) {
         self.set(b"e".into(), Some(index.to_bytes()));
-    }
-
-    pub(super) fn has_long_keys(&self) -> bool {
-        self.all.contains_key(&b"L"[..])
-    }
-
-    pub(super) fn allow_long_keys(&mut self) {
-        self.set(b"L".into(), Some(Bytes::new()));
     }
 
     pub(crate) fn last_old(&self) -> LogIndex {

@@ -40,7 +40,7 @@ pub(crate) struct Shared {
     /// Whether the records have format 2. The transport asks before each message.
     pub(super) has_format_2: AtomicBool,
     /// Whether this node has tables, and no entry has raised the limit of their keys.
-    pub(super) has_short_keys: AtomicBool,
+    pub(crate) has_short_keys: AtomicBool,
     pub(crate) listing: Listing,
     pub(crate) secret: SecretCell,
     /// The latest time of an applied entry, in ms since the Unix epoch.
@@ -236,10 +236,6 @@ impl Shared {
         self.has_format_2.load(Relaxed)
     }
 
-    pub(crate) fn has_short_keys(&self) -> bool {
-        self.has_short_keys.load(Relaxed)
-    }
-
     pub(super) fn list_builds(&self, options: &Options, index: LogIndex, builds: Vec<Build>) {
         let is_first = self
             .listing
@@ -257,7 +253,7 @@ impl Shared {
             unix_ms,
             version: self.version(),
             secret: self.secret.get(),
-            has_short_keys: self.has_short_keys(),
+            has_short_keys: self.has_short_keys.load(Relaxed),
             builds_since: self.listing.since(),
             is_unlisted: self.listing.lacks_own(),
             ..Step::default()

@@ -5,10 +5,9 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use super::standing::{StandingNode, defers};
 use super::{Members, Replica};
 use crate::codec::Decode;
-use crate::machine::{LogIndex, NodeId, StorageId};
+use crate::machine::{LogIndex, NodeId};
 use crate::replicated_log::SnapshotMeta;
 use crate::replication::{
     Identified, Identity, IdentityEvent, IdentityRules, Introduction, LocalLog,
@@ -159,57 +158,6 @@ pub trait ReplicaNode: IdentityRules + Sized {
         let leads = replica.leader == Some(replica.id);
         replica.reports.reported_by(peer).filter(|_| leads)
     }
-
-    /// Returns whether a message counts that `from` has sent from `storage`. If this node knows another storage for the
-    /// peer, it drops the message and answers with `stranger`. A message of that kind gets no answer: two nodes that do
-    /// not recognise each other would exchange them without end. A node that
-    /// [`abstains`](Identified::abstains) hears only the leader that has invited it, and the kinds that get no answer.
-    ///
-    /// Two quorums protect an entry only if their common node remembers it (Raft §5.4.1). Suppose
-    /// that A and B commit an entry while C is down, and B returns with an empty disk. If C counted
-    /// the vote of B, it would lead without that entry. So the protocol calls this before it acts
-    /// on the term of a message (`a_node_that_lost_its_disk_is_recognised_and_stops`).
-    #[inline(always)]
-    fn admits(
-        &mut self,
-        from: NodeId,
-        storage: StorageId,
-        stranger: impl FnOnce(&Self, StorageId) -> Option<Self::Message>,
-    ) -> bool
-    where
-        Self: StandingNode,
-    {
-        let has_had_leader = self.replica().standings.restart.has_had_leader;
-        has_had_leader && self.identity().is_established(from, storage)
-            || admits_new(self, from, storage, stranger)
-    }
-}
-
-/// Implements [`ReplicaNode::admits`] for a peer whose storage is not established, and for a node
-/// that has just started.
-#[inline(never)]
-fn admits_new<T: StandingNode>(
-    node: &mut T,
-    from: NodeId,
-    storage: StorageId,
-    stranger: impl FnOnce(&T, StorageId) -> Option<T::Message>,
-) -> bool {
-    let Err(known) = node.is_recognised(from, storage) else {
-        let is_heard = node.replica().standings.recovery.inviter() == Some(from);
-        let takes_part = !node.abstains() && !defers(node, from);
-        let counts = takes_part || is_heard || stranger(node, storage).is_none();
-        if !counts {
-            node.replica_mut().drop_message();
-        }
-        return counts;
-    };
-    if let Some(answer) = known.and_then(|known| stranger(node, known)) {
-        // Safe before any write: the answer repeats a storage id that the peer has announced
-        // itself.
-        node.replica_mut().send_now(from, answer);
-    }
-    node.replica_mut().drop_message();
-    false
 }
 
 impl<T: ReplicaNode> Identified for T {

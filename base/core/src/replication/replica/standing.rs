@@ -27,7 +27,7 @@ use bytes::Bytes;
 
 use super::{Members as _, ReplicaNode};
 use crate::codec::{Decode, Encode};
-use crate::machine::{Instant, LogIndex, NodeId, Wake};
+use crate::machine::{Instant, LogIndex, NodeId, StorageId, Wake};
 use crate::replicated_log::{LogPosition, Stamp};
 use crate::replication::identity::{RENEWAL, announce};
 use crate::replication::{Identified as _, LocalLog};
@@ -39,7 +39,6 @@ use message::Holding;
 pub use message::Standing;
 use recovery::{Recovery, Request};
 use restart::Restart;
-pub(in crate::replication) use restart::defers;
 use sample::Sample;
 
 /// The number of terms whose first entries a node remembers.
@@ -50,7 +49,7 @@ const TERMS: usize = 8;
 pub(in crate::replication) struct Standings {
     peers: Vec<Peer>,
     pub(in crate::replication) recovery: Recovery,
-    pub(in crate::replication) restart: Restart,
+    restart: Restart,
     /// Whether the next review tells all peers.
     has_news: bool,
     /// The term, the leader and the commit index at the last flush.
@@ -126,6 +125,27 @@ pub trait StandingNode: ReplicaNode {
     /// configuration.
     fn ballot_epoch(&self) -> Option<u64> {
         None
+    }
+
+    /// Returns whether a message counts that `from` has sent from `storage`. If this node knows another storage for the
+    /// peer, it drops the message and answers with `stranger`. A message of that kind gets no answer: two nodes that do
+    /// not recognise each other would exchange them without end. A node that
+    /// [`abstains`](crate::replication::Identified::abstains) hears only the leader that has invited it, and the kinds that get no answer.
+    ///
+    /// Two quorums protect an entry only if their common node remembers it (Raft §5.4.1). Suppose
+    /// that A and B commit an entry while C is down, and B returns with an empty disk. If C counted
+    /// the vote of B, it would lead without that entry. So the protocol calls this before it acts
+    /// on the term of a message (`a_node_that_lost_its_disk_is_recognised_and_stops`).
+    #[inline(always)]
+    fn admits(
+        &mut self,
+        from: NodeId,
+        storage: StorageId,
+        stranger: impl FnOnce(&Self, StorageId) -> Option<Self::Message>,
+    ) -> bool {
+        let has_had_leader = self.replica().standings.restart.has_had_leader;
+        has_had_leader && self.identity().is_established(from, storage)
+            || admits_new(self, from, storage, stranger)
     }
 
     /// Returns the leader that has invited this older copy.
@@ -381,6 +401,33 @@ fn renew(node: &mut impl StandingNode) {
         standings.has_news = true;
         node.renew_start(now);
     }
+}
+
+/// Implements [`StandingNode::admits`] for a peer whose storage is not established, and for a node
+/// that has just started.
+#[inline(never)]
+fn admits_new<T: StandingNode>(
+    node: &mut T,
+    from: NodeId,
+    storage: StorageId,
+    stranger: impl FnOnce(&T, StorageId) -> Option<T::Message>,
+) -> bool {
+    let Err(known) = node.is_recognised(from, storage) else {
+        let is_heard = node.replica().standings.recovery.inviter() == Some(from);
+        let takes_part = !node.abstains() && !restart::defers(node, from);
+        let counts = takes_part || is_heard || stranger(node, storage).is_none();
+        if !counts {
+            node.replica_mut().drop_message();
+        }
+        return counts;
+    };
+    if let Some(answer) = known.and_then(|known| stranger(node, known)) {
+        // Safe before any write: the answer repeats a storage id that the peer has announced
+        // itself.
+        node.replica_mut().send_now(from, answer);
+    }
+    node.replica_mut().drop_message();
+    false
 }
 
 fn renewal_time(node: &impl StandingNode) -> Option<Instant> {

@@ -14,6 +14,7 @@ use super::peer_request::{PeerRequest, Responder};
 use crate::durable;
 use crate::endpoint::{Endpoint, Gate};
 use crate::engine::failures::failed_upgrade;
+use crate::engine::healing;
 use crate::engine::{Control, Part, Transfer};
 use crate::failure::SPARED;
 use crate::release::TYPES_OF_TABLES;
@@ -172,7 +173,7 @@ fn keep_serving_state(gate: &Gate, found: &mut Verification) {
     let suspects = records.suspects();
     let absent = found.not_compared.iter().map(|(node, _)| *node);
     let has_serving_node = (found.compared().chain(absent)).any(|it| !suspects.contains(&it));
-    if (is_in_rollout || records.is_healing())
+    if (is_in_rollout || healing::is_under_way(records))
         && has_serving_node
         && found.majority.iter().all(|it| suspects.contains(it))
     {

@@ -17,6 +17,7 @@ use super::application::OTHER_BUILD;
 use crate::durable::Result;
 use crate::endpoint::Endpoint;
 use crate::endpoint::relay::sound_peers;
+use crate::engine::healing;
 use crate::engine::{Control, Intake, Options, Part, Reader, State, Transfer, contained};
 use crate::runtime::{Runtime, fresh_seed, lock};
 use crate::server::peers::peer_request::PART;
@@ -85,7 +86,7 @@ async fn heal(members: Members<'_>, turn: &Turn, observer: &Observer) -> Option<
     let (endpoint, engine) = (members.endpoint, &members.endpoint.gate.engine);
     let is_due = |state: &mut State| {
         let is_running = !(state.has_ended || state.is_leaving || engine.is_replaying());
-        (is_running && engine.is_isolated() && state.records.may_copy()).then_some(())
+        (is_running && engine.is_isolated() && healing::may_copy(&state.records)).then_some(())
     };
     let mut attempt = 0;
     loop {
@@ -111,7 +112,7 @@ async fn copy_serving_state(members: Members<'_>, turn: &Turn, observer: &Observ
     let serving = |found: &Verification| found.serving(&engine.lock().records.suspects());
     let turn = turn.lock().await;
     let found = compare(members).await?;
-    if !engine.is_isolated() || !engine.lock().records.may_copy() {
+    if !engine.is_isolated() || !healing::may_copy(&engine.lock().records) {
         return Ok(());
     }
     let digest = serving(&found);

@@ -30,9 +30,9 @@ use crate::replication::{Identified as _, LocalLog as _, StorageRule};
 
 /// The part of a node in these rules.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
-pub(in crate::replication) struct Restart {
+pub(super) struct Restart {
     /// Whether this node has led or followed since its start. It then defers to no peer.
-    pub(in crate::replication) has_had_leader: bool,
+    pub(super) has_had_leader: bool,
     /// When it stops deferring to voters that have proved no loss.
     deadline: Option<Instant>,
     /// When it next tells its peers the end of its log, while it has no leader.
@@ -74,7 +74,7 @@ pub(super) fn review(node: &mut impl StandingNode) -> bool {
 }
 
 /// Returns whether this node ignores the messages of `from`, because it defers to another peer.
-pub(in crate::replication) fn defers(node: &impl StandingNode, from: NodeId) -> bool {
+pub(super) fn defers(node: &impl StandingNode, from: NodeId) -> bool {
     let replica = node.replica();
     let (restart, peers) = (&replica.standings.restart, &replica.standings.peers);
     let Some(sender) = peers.iter().find(|peer| peer.node == from) else {
