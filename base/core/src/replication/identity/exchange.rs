@@ -104,7 +104,9 @@ pub trait Identified: IdentityRules {
         let restored = identity
             .cluster()
             .map(|key| restored_storage(key, identity.node));
+        // A cluster that has shrunk to one voter knows no peer either.
         identity.known().is_empty()
+            && self.founds_cluster()
             && restored != Some(identity.storage())
             && !identity.stored.awaits_founders
             && self.votes()

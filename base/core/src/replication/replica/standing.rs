@@ -82,6 +82,8 @@ struct Peer {
     /// The end of its log and whether it leads, as far as its standings on this link show.
     last: Option<LogPosition>,
     leads: bool,
+    /// When it has last told that end.
+    reported_at: Instant,
     /// Its committed entry, until this node has committed that index, too.
     sample: Option<Sample>,
     /// The last entry that it has said to have committed, and whether it has proved that it leads.

@@ -14,7 +14,10 @@ stories! {
     a_crashed_leader_and_the_peer_with_its_last_entry_elect_at_once
     a_peer_that_is_ahead_and_cannot_lead_only_delays_the_election
     a_peer_that_has_caught_up_since_the_link_began_is_heard
+    a_leader_that_has_joined_since_the_crash_is_heard_at_once
+    a_later_vote_after_a_gap_does_not_pass_for_the_missed_writes
     a_sole_founder_without_its_disk_stops_when_a_former_peer_calls
+    the_last_voter_of_a_cluster_is_no_sole_founder
     a_sole_founder_keeps_its_data_when_a_stranger_calls
 }
 
@@ -159,6 +162,45 @@ fn a_peer_that_has_caught_up_since_the_link_began_is_heard<L: Open>() {
     cluster.write(leader);
 }
 
+fn a_leader_that_has_joined_since_the_crash_is_heard_at_once<L: Open>() {
+    let (mut cluster, [a, b, c]) = formed::<L>(15);
+    cluster.crash(c);
+    cluster.0.join(4);
+    cluster.0.reconfigure(a, Change::AddLearner(n(4))).unwrap();
+    cluster.run(2_000);
+    let voters = Change::Voters([a, b, c, 4].map(n).into());
+    cluster.0.reconfigure(a, voters).unwrap();
+    cluster.run(2_000);
+    cluster.0.transfer(a, 4).unwrap();
+    cluster.run(2_000);
+    assert_eq!(cluster.leader(), Some(4));
+    let written = cluster.write(4);
+
+    cluster.restart(c);
+    cluster.run(1_000);
+    assert!(cluster.committed(c) >= written);
+}
+
+/// On Paxos, C votes for the last slot before it has fetched the earlier ones.
+fn a_later_vote_after_a_gap_does_not_pass_for_the_missed_writes<L: Open>() {
+    for seed in 0..6 {
+        let (mut cluster, [a, b, c]) = formed::<L>(seed);
+        cluster.crash(c);
+        let copy = cluster.image(a);
+        write_at_once(&mut cluster, a);
+        cluster.0.lose_unless(move |it| {
+            it.to != n(c) || !format!("{:?}", it.message).contains("acknowledged")
+        });
+        cluster.restart(c);
+        cluster.0.propose(a, "later").unwrap();
+        cluster.0.settle();
+        [a, c].into_iter().for_each(|id| cluster.crash(id));
+        cluster.0.lose_unless(|_| true);
+        race(&mut cluster, (a, copy), b, c);
+        assert_kept(&mut cluster, [a, b, c]);
+    }
+}
+
 /// Returns a cluster that node 1 has founded alone, and in which it has got two more voters.
 fn grown<L: Open>(seed: u64) -> Cluster<L> {
     let mut cluster = Cluster::<L>::new(1, 1, seed);
@@ -194,6 +236,20 @@ fn a_sole_founder_without_its_disk_stops_when_a_former_peer_calls<L: Open>() {
         cluster.write(leader);
         assert_eq!([2, 3].map(|id| cluster.stopped(id)), [None, None]);
     }
+}
+
+fn the_last_voter_of_a_cluster_is_no_sole_founder<L: Open>() {
+    let mut cluster = grown::<L>(16);
+    cluster.0.transfer(1, 2).unwrap();
+    cluster.run(2_000);
+    cluster
+        .0
+        .reconfigure(2, Change::Voters(vec![n(2)]))
+        .unwrap();
+    cluster.run(2_000);
+    [1, 3].into_iter().for_each(|id| cluster.crash(id));
+    cluster.write(2);
+    assert!(!cluster.0.machine(2).admits_other_clusters());
 }
 
 /// The callers know no node 1, or this one has had a peer.

@@ -52,11 +52,12 @@ pub(super) fn compare_standings(node: &mut impl StandingNode) {
         let identity = node.identity();
         if !identity.is_introduced(from) {
             node.replica_mut().standings.uncompared.insert(from, said);
-        } else if identity.has_accepted(from)
-            && identity.is_of_same_cluster(from)
-            && node.storage_rule(from) != StorageRule::Ignore
-        {
-            compare_with(node, from, &said);
+        } else if identity.has_accepted(from) && identity.is_of_same_cluster(from) {
+            // Also for a stranger, which may have joined while this node was down.
+            restart::note_log(node, from, &said);
+            if node.storage_rule(from) != StorageRule::Ignore {
+                compare_with(node, from, &said);
+            }
         }
     }
 }
@@ -69,7 +70,6 @@ fn compare_with(node: &mut impl StandingNode, from: NodeId, said: &Standing) {
     let Some(peer) = replica.standings.peer(from) else {
         return;
     };
-    restart::note_log(peer, said);
     peer.has_quorum = said.invitation.is_some() && peer.differs.is_some();
     peer.commit = said
         .sample

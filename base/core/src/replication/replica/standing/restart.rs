@@ -26,24 +26,32 @@ use super::{Peer, Standing, StandingNode};
 use crate::machine::{Instant, NodeId};
 use crate::replicated_log::LogPosition;
 use crate::replication::identity::RENEWAL;
-use crate::replication::{Identified as _, LocalLog as _, StorageRule};
+use crate::replication::{Identified as _, LocalLog as _, Recovery, StorageRule};
 
 /// The part of a node in these rules.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub(super) struct Restart {
     /// Whether this node has led or followed since its start. It then defers to no peer.
     pub(super) has_had_leader: bool,
-    /// When it stops deferring to voters that have proved no loss.
+    /// When it stops deferring to voters that have proved no loss. The time runs from the first
+    /// link to a peer that it would ignore.
     deadline: Option<Instant>,
     /// When it next tells its peers the end of its log, while it has no leader.
     next_report: Option<Instant>,
 }
 
 /// Records what a standing shows of the log of its sender.
-pub(super) fn note_log(peer: &mut Peer, said: &Standing) {
-    let earlier = said.last.map(|it| it.position).or(peer.last);
+pub(super) fn note_log(node: &mut impl StandingNode, from: NodeId, said: &Standing) {
+    let replica = node.replica_mut();
+    let Some(peer) = replica.standings.peer(from) else {
+        return;
+    };
+    if let Some(last) = said.last {
+        peer.last = Some(last.position);
+        peer.reported_at = replica.now;
+    }
     let committed = said.sample.map(|it| it.position);
-    peer.last = earlier.max(committed).max(Some(said.sender.position));
+    peer.last = peer.last.max(committed).max(Some(said.sender.position));
     peer.leads = said.sender.position != LogPosition::default();
 }
 
@@ -57,10 +65,8 @@ pub(super) fn review(node: &mut impl StandingNode) -> bool {
         return false;
     }
 
-    // The time in which no election could succeed does not count.
-    let mut reachable = node.linked();
-    reachable.push(node.replica().id());
-    let begins = peers_ahead(node).next().is_some() && node.can_elect(&reachable);
+    let mut peers = node.replica().standings.peers.iter();
+    let begins = peers.any(|it| is_behind_voter(node, it) || lacks_lost_commit(node, it));
     let patience = node.replica().disk.allow(node.election_patience());
     let replica = node.replica_mut();
     let (restart, now) = (&mut replica.standings.restart, replica.now);
@@ -86,11 +92,25 @@ pub(super) fn defers(node: &impl StandingNode, from: NodeId) -> bool {
     }
 
     let is_patient = restart.deadline.is_none_or(|at| replica.now < at);
+    // A node of 0.2.0 reports only on a new link, and may have caught up since.
+    let is_current = sender.last.is_some() && replica.now < sender.reported_at + 3 * RENEWAL;
+    is_patient && is_behind_voter(node, sender)
+        || (is_patient || is_current) && lacks_lost_commit(node, sender)
+}
+
+/// Returns whether a voter that is ahead of this node is ahead of `peer`, too.
+fn is_behind_voter<N: StandingNode>(node: &N, peer: &Peer) -> bool {
+    // On Paxos, the last vote says nothing about earlier slots.
+    let may_have_gaps = N::Log::RECOVERY == Recovery::Reproposes;
     peers_ahead(node).any(|holder| {
-        let may_lead = node.storage_rule(holder.node) == StorageRule::Keep;
-        is_patient && may_lead && sender.last < holder.last
-            || lacks_commit(sender.last, holder) && has_lost_commit(node, holder)
+        let is_behind = peer.last < holder.last || may_have_gaps && peer.commit < holder.commit;
+        is_behind && node.storage_rule(holder.node) == StorageRule::Keep
     })
+}
+
+/// Returns whether `peer` is in a quorum that lacks a committed entry.
+fn lacks_lost_commit(node: &impl StandingNode, peer: &Peer) -> bool {
+    peers_ahead(node).any(|holder| lacks_commit(peer.last, holder) && has_lost_commit(node, holder))
 }
 
 /// Returns whether a quorum of this node and its linked peers lacks an entry that `holder` has
