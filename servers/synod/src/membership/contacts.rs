@@ -251,7 +251,7 @@ impl Contacts {
         let is_of_lost_history = self.outrun.observe(status, known.index);
         if is_of_lost_history && committed.is_some() && !members.has_members_of(known) {
             // The peers keep the members with the highest index.
-            members.index = members.index.max(known.index.next());
+            members.index = members.index.max(self.outrun.outbid(known.index));
         }
         self.adopt(&members);
         self.prune();

@@ -8,30 +8,51 @@
 
 use synod_core::{LogIndex, Role, Status};
 
-/// The first observation in which this node has led with a log that ends before the announced index.
-#[derive(Default)]
-pub(super) struct Outrun(Option<Observation>);
-
-#[derive(Clone, Copy)]
-struct Observation {
-    term: u64,
-    last: LogIndex,
-    announced: LogIndex,
+#[derive(Clone, Copy, Default)]
+pub(super) enum Outrun {
+    #[default]
+    Unsuspected,
+    /// This node has led in `term` with a log up to `last`, which is before `announced`.
+    Suspected {
+        term: u64,
+        last: LogIndex,
+        announced: LogIndex,
+    },
+    /// The members with this index are older than those in the log of this node. That also holds in
+    /// later terms, of which Multi-Paxos begins one with each change of the voters.
+    Proved(LogIndex),
 }
 
 impl Outrun {
-    /// Returns whether the index `announced` is proved to be of a lost history.
-    pub(super) fn observe(&mut self, status: &Status, announced: LogIndex) -> bool {
+    /// Returns whether the members with this `index` are proved to be outdated by the log.
+    pub(super) fn observe(&mut self, status: &Status, index: LogIndex) -> bool {
         let leads = status.role == Role::Leader;
-        self.0
-            .take_if(|it| !leads || it.term != status.term || it.announced != announced);
-        if leads && status.last < announced {
-            self.0.get_or_insert(Observation {
+        *self = match *self {
+            Self::Proved(announced) if announced == index => Self::Proved(index),
+            Self::Suspected {
+                term,
+                last,
+                announced,
+            } if leads && term == status.term && announced == index => {
+                if status.committed > last {
+                    Self::Proved(index)
+                } else {
+                    *self
+                }
+            }
+            _ if leads && status.last < index => Self::Suspected {
                 term: status.term,
                 last: status.last,
-                announced,
-            });
-        }
-        self.0.is_some_and(|it| status.committed > it.last)
+                announced: index,
+            },
+            _ => Self::Unsuspected,
+        };
+        matches!(self, Self::Proved(_))
+    }
+
+    /// Returns the index that outbids a proved one. The proof then holds for that one, too.
+    pub(super) const fn outbid(&mut self, index: LogIndex) -> LogIndex {
+        *self = Self::Proved(index.next());
+        index.next()
     }
 }
