@@ -178,6 +178,10 @@ impl Network for MessageNetwork {
     async fn accept(&self) -> io::Result<Incoming> {
         self.backlog.accept().await
     }
+
+    fn open_address(&self) -> Option<&str> {
+        Some(&self.address)
+    }
 }
 
 crate::debug::opaque!(MessageNetwork, address);

@@ -56,6 +56,13 @@ pub trait Network: Send + Sync {
     ///
     /// The error of the medium. The transport reports it and calls again after a short pause.
     async fn accept(&self) -> io::Result<Incoming>;
+
+    /// Returns the address at which this network listens, if it knows that. A server applies its
+    /// rule on TLS to it, as to the addresses in its settings. Default: `None`. A wrapper should
+    /// pass this on.
+    fn open_address(&self) -> Option<&str> {
+        None
+    }
 }
 
 macro_rules! forward_network {
@@ -72,6 +79,10 @@ macro_rules! forward_network {
 
             async fn accept(&self) -> io::Result<Incoming> {
                 (**self).accept().await
+            }
+
+            fn open_address(&self) -> Option<&str> {
+                (**self).open_address()
             }
         }
     };

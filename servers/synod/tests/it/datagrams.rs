@@ -348,6 +348,11 @@ async fn beyond_loopback_the_network_needs_tls_or_trust() {
         node.data(site.data(1)).peer_network(medium.bind(address))
     };
     synod::check_ports(&node("127.0.0.1:1")).unwrap();
+    let on_all = node("127.0.0.1:1").peer_network(medium.bind("0.0.0.0:1"));
+    assert_says(
+        synod::check_ports(&on_all),
+        "\"0.0.0.0:1\" is not a loopback",
+    );
     for address in ["a.invalid:1", "/queue/a"] {
         let words = format!("the port for peers at {address:?}");
         soon(refuses(node(address), &words)).await;

@@ -45,8 +45,18 @@ impl Exposure {
                 [peers, settings.clients.as_ref().or(default)].map(Option::<&String>::cloned)
             }
         };
-        let mut all = ports.iter().flatten().chain(listed.values());
-        let remote = all.find(|it| !is_loopback(it)).cloned();
+        // A socket on `0.0.0.0` is open to all, also if the list has only loopback addresses.
+        let networks = [&settings.peer_network, &settings.client_network];
+        let open = networks
+            .into_iter()
+            .flatten()
+            .filter_map(|it| it.open_address());
+        let all = ports.iter().flatten().chain(listed.values());
+        let remote = all
+            .map(String::as_str)
+            .chain(open)
+            .find(|it| !is_loopback(it));
+        let remote = remote.map(str::to_owned);
         Self {
             has_unknown_port: settings.client_network.is_some() && ports[1].is_none(),
             ports,
