@@ -66,6 +66,8 @@ struct Loss {
     /// The stamp of the datagram, and the recovery period that has counted it.
     stamp: Instant,
     period: Instant,
+    /// The stamp of its first repeat, or `NEVER`.
+    repeated: Instant,
 }
 
 impl Sent {
@@ -172,9 +174,9 @@ impl Sender {
             if !is_acked || sent.fate == Fate::Acked {
                 continue;
             }
-            // If no repeat has arrived, the datagram was only late (RFC 3522).
+            // If no repeat has arrived, the datagram was only late (RFC 3522 §3.2).
             if let Some(loss) = sent.loss
-                && (sent.fate == Fate::Lost || ack.echo < sent.stamp)
+                && ack.echo < loss.repeated
             {
                 self.rtt.on_spurious_loss(now.since(loss.stamp));
                 self.congestion.on_spurious_loss(loss.period);
@@ -227,6 +229,9 @@ impl Sender {
             if is_probe || (fate == Fate::Lost && has_room) {
                 let stamp = self.next_stamp(now);
                 let sent = &mut self.sent[at];
+                if let Some(loss) = &mut sent.loss {
+                    loss.repeated = loss.repeated.min(stamp);
+                }
                 sent.stamp = stamp;
                 sent.fate = Fate::InFlight;
                 in_flight += if fate == Fate::Lost { sent.cost() } else { 0 };
@@ -259,6 +264,7 @@ impl Sender {
                 sent.loss = Some(Loss {
                     stamp: sent.stamp,
                     period: self.congestion.recovery_start_time(),
+                    repeated: Instant::NEVER,
                 });
             }
         }
