@@ -114,9 +114,16 @@ async fn raise_tokens(gate: &Gate) -> Option<()> {
     if gate.doors.has_raised.load(Relaxed) {
         return Some(());
     }
-    let unix_ms = agreed_time(gate).await?;
+    let agreed = agreed_time(gate).await;
     // Any other member would stop at the entry.
     if all_raise_tokens(gate).await {
+        // A learner may reach only the leader, and must serve all the same.
+        let unix_ms = agreed.or_else(|| {
+            let contacts = &lock(&gate.lifecycle).contacts;
+            voter_clocks(contacts, gate.runtime.now())
+                .map(|(_, time)| time)
+                .min()
+        })?;
         propose(gate, ServiceControl::RaiseTokens { unix_ms }).await?;
     }
     gate.doors.has_raised.store(true, Relaxed);
