@@ -224,7 +224,7 @@ impl Engine {
         let has_format_2 = records.format_2_since().is_some();
         self.shared.has_format_2.store(has_format_2, Relaxed);
         let has_long_keys = records.all.contains_key(records::HAS_LONG_KEYS);
-        let has_short_keys = self.options.build_of_tables.is_some() && !has_long_keys;
+        let has_short_keys = self.options.has_tables && !has_long_keys;
         self.shared.has_short_keys.store(has_short_keys, Relaxed);
         self.shared.listing.update(&records, &self.options);
         self.shared.secret.update(&records);

@@ -25,6 +25,10 @@ pub enum Divergence {
     Repair,
 }
 
+/// The reason why a digest that differs is left out of a comparison.
+pub(crate) const OTHER_ROWS: &str =
+    "its rows may have another form until the version of the cluster rises";
+
 /// A comparison of the states that the members had at one entry.
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
 #[non_exhaustive]
@@ -67,6 +71,10 @@ impl Verification {
     #[must_use]
     pub fn has_difference(&self) -> bool {
         self.sides().len() > 1
+    }
+
+    pub(crate) fn has_excused_difference(&self) -> bool {
+        self.not_compared.iter().any(|(_, why)| why == OTHER_ROWS)
     }
 
     /// Returns the nodes that differ from the majority, and none if there is no majority.
@@ -116,6 +124,7 @@ impl Verification {
     pub fn with_labels(&self, labels: &Labels) -> String {
         let label = |node: &NodeId| format!("node {}", labels.word(*node));
         let finding = match self.digests.len() {
+            _ if self.has_excused_difference() => "the replicas may differ",
             0 | 1 => "fewer than two replicas were compared",
             _ if self.has_difference() => "the replicas differ",
             _ => "the replicas agree",

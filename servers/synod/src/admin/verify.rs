@@ -21,7 +21,11 @@ impl Admin {
         let status = leader.find().await?;
         match leader.obtain(Operation::Verify(status.committed)).await? {
             Response::Verified(found) if found.has_difference() => Err(AdminError::Diverged(found)),
-            Response::Verified(found) if found.digests.len() > 1 => Ok(*found),
+            Response::Verified(found)
+                if found.digests.len() > 1 && !found.has_excused_difference() =>
+            {
+                Ok(*found)
+            }
             Response::Verified(found) => Err(AdminError::NotCompared(found)),
             other => Err(AdminError::refused(status.node, other)),
         }

@@ -21,6 +21,8 @@ pub(crate) struct Options {
     pub(crate) divergence: Divergence,
     /// Whether the engine has a thread of its own, on which it can wait for a donor.
     pub(crate) may_block: bool,
+    /// Whether the state is in tables whose limit on keys follows the log.
+    pub(crate) has_tables: bool,
     /// The build of this program, if its state is in tables.
     pub(crate) build_of_tables: Option<crate::release::Build>,
     #[cfg(feature = "test")]

@@ -94,6 +94,7 @@ impl ServerBuilder {
         if D::IS_TABLES {
             self.settings.database_files = FILES_OF_TABLES;
             rules.release.add_capability(TYPES_OF_TABLES);
+            self.settings.engine.has_tables = true;
             self.settings.engine.build_of_tables = rules.release.build;
         }
         host(self, Box::new(OnDisk::new(database)), rules).await

@@ -13,19 +13,17 @@ use super::links::Links;
 use super::peer_request::{PeerRequest, Responder};
 use crate::durable;
 use crate::endpoint::{Endpoint, Gate};
+use crate::engine::News;
 use crate::engine::failures::failed_upgrade;
 use crate::engine::healing;
 use crate::engine::{Control, Part, Transfer};
 use crate::failure::SPARED;
 use crate::release::TYPES_OF_TABLES;
 use crate::runtime::lock;
-use crate::verification::Verification;
+use crate::verification::{OTHER_ROWS, Verification};
 
 /// The pauses before a request is repeated.
 const PAUSES: Backoff = Backoff::new(Duration::from_millis(2), Duration::from_millis(500));
-
-/// The reason why a digest does not count during a rollout.
-const OTHER_ROWS: &str = "its rows may have another form until the version of the cluster rises";
 
 /// The members of the cluster, as the server of `endpoint` reaches them.
 #[derive(Clone, Copy)]
@@ -140,6 +138,9 @@ pub(crate) async fn compare_without(
     Ok(found)
 }
 
+const EXCUSED: &str = "upgraded replicas differ, and all of them serve until the version of the \
+    cluster rises. That is harmless only if a row has got a new field; finish the rollout";
+
 /// Returns whether this node has a higher `VERSION` than its cluster. So have all that it compares.
 fn is_in_rollout(gate: &Gate) -> bool {
     // A witness, or a node without its database, knows no version of the cluster.
@@ -162,6 +163,9 @@ fn excuse_rows_of_rollout(gate: &Gate, found: &mut Verification) {
     let differs = |it: &mut (NodeId, u64)| Some(it.1) != serving && !suspects.contains(&it.0);
     let excused = found.digests.extract_if(.., differs);
     (found.not_compared).extend(excused.map(|(node, _)| (node, OTHER_ROWS.into())));
+    if found.has_excused_difference() {
+        gate.engine.tell(News::Warning(EXCUSED.into()));
+    }
 }
 
 /// Lets no majority of suspects displace the state that serves, from a rollout until the nodes have

@@ -88,7 +88,7 @@ impl ServerBuilder {
         &self,
         initial: S,
     ) -> Result<Box<dyn StateMachine + Send>, StartError> {
-        engine(&self.settings, Box::new(InMemory::new(initial)))
+        engine(&self.settings, Box::new(InMemory::new(initial)), false)
     }
 
     /// Returns the same for [`start_durable`](Self::start_durable). A recovery needs an empty database, or
@@ -98,16 +98,26 @@ impl ServerBuilder {
     /// # Errors
     ///
     /// [`StartError::Setting`] if the state is unusable.
-    pub fn durable_state_machine(
+    pub fn durable_state_machine<D: Durable>(
         &self,
-        database: impl Durable,
+        database: D,
     ) -> Result<Box<dyn StateMachine + Send>, StartError> {
-        engine(&self.settings, Box::new(OnDisk::new(database)))
+        engine(
+            &self.settings,
+            Box::new(OnDisk::new(database)),
+            D::IS_TABLES,
+        )
     }
 }
 
-fn engine(of: &Settings, app: Box<dyn App>) -> Result<Box<dyn StateMachine + Send>, StartError> {
-    let engine = Engine::new(app, of.cluster.id, of.engine.clone());
+fn engine(
+    of: &Settings,
+    app: Box<dyn App>,
+    has_tables: bool,
+) -> Result<Box<dyn StateMachine + Send>, StartError> {
+    let mut options = of.engine.clone();
+    options.has_tables = has_tables;
+    let engine = Engine::new(app, of.cluster.id, options);
     let engine = engine.map_err(|why| {
         StartError::setting("state_machine", &why).with_kind(FailureKind::of(&*why))
     })?;

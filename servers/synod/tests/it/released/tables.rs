@@ -7,6 +7,8 @@ use std::time::Duration;
 use futures::StreamExt as _;
 use serde::{Deserialize, Serialize};
 use synod::bytes::Bytes;
+use synod::core::Encode as _;
+use synod::core::session::SessionCommand;
 use synod::durable::Durable as _;
 use synod::store::Store as _;
 use synod::tables::{Error, OnTables, Schema, Table, Tables, Transaction, View};
@@ -181,6 +183,19 @@ async fn the_limit_of_keys_rises_at_one_entry_after_the_last_member_is_upgraded(
     let third = start(3).await;
     third.ready(PATIENCE).await.unwrap();
     cluster.assert_agreement().await;
+}
+
+#[test]
+fn a_recovery_without_a_node_refuses_the_keys_that_the_cluster_has_refused() {
+    let cluster = unpack_cluster("0d6dc23b", &[1]);
+    let tables = Tables::<Notes>::open(directory(&cluster, 1)).unwrap();
+    let node = Server::named("test", "a");
+    let mut machine = node.durable_state_machine(tables).unwrap();
+    let command = synod::encoding::encode(&Command::Put("a".repeat(1024), 0)).unwrap();
+    let command = SessionCommand::Plain(command).to_bytes();
+    let response = machine.apply(machine.applied().next(), &command);
+    let response = String::from_utf8_lossy(&response);
+    assert!(response.contains("the limit is 256"), "{response}");
 }
 
 /// In a cluster, a node could hide unreadable tables by a repair from a peer.

@@ -70,6 +70,7 @@ async fn nor_does_it_without_a_new_version() {
 async fn all_nodes_serve_after_a_rollout_that_adds_another_default() {
     let nodes = Nodes::new(3);
     let later = roll::<Bank<u64, Limited, 2>>(&nodes).await;
+    assert!(nodes.log.text().contains("upgraded replicas differ"));
     let copied = "has replaced its state by that of node";
     eventually(async || nodes.log.text().matches(copied).count() == 2).await;
     all_ready(&later).await;
