@@ -8,14 +8,13 @@ pub(crate) struct Sqlite(pub(crate) rusqlite::Connection);
 
 pub(crate) fn open(directory: &Path) -> Result<Sqlite> {
     let db = rusqlite::Connection::open(directory.join("log.db"))?;
+    // A write waits for other readers. With an exclusive lock, SQLite would miss a deleted file.
+    db.pragma_update(None, "busy_timeout", i32::MAX)?;
     // In the mode WAL, SQLite silently undoes all transactions from a damaged one on.
-    // The lock keeps out other readers, because a write that waits for one would fail.
     db.execute_batch(
-        "PRAGMA locking_mode = EXCLUSIVE; PRAGMA journal_mode = TRUNCATE;
+        "PRAGMA journal_mode = TRUNCATE;
          PRAGMA synchronous = FULL; PRAGMA fullfsync = ON;
-         BEGIN EXCLUSIVE;
-         CREATE TABLE IF NOT EXISTS log (key BLOB PRIMARY KEY, value BLOB);
-         COMMIT",
+         CREATE TABLE IF NOT EXISTS log (key BLOB PRIMARY KEY, value BLOB)",
     )?;
     Ok(Sqlite(db))
 }

@@ -475,14 +475,17 @@ fn the_room_within_the_files_of_sqlite_counts_as_free() {
 
 fn another_reader_of_sqlite_fails_no_write() {
     let directory = tempdir().unwrap();
-    // The second start writes nothing before the reader comes.
-    for index in 1..=2 {
-        let log = KeyValueStorage::open(&directory, sqlite::open).unwrap();
-        block_on(log.restore()).unwrap();
-        let reader = rusqlite::Connection::open(directory.path().join("log.db")).unwrap();
-        reader.busy_timeout(Duration::ZERO).unwrap();
-        let read = reader.execute_batch("BEGIN; SELECT * FROM log WHERE key IS NULL");
-        write(&log, [put(index, 1)]);
-        assert_eq!(read.unwrap_err().to_string(), "database is locked");
-    }
+    let log = KeyValueStorage::open(&directory, sqlite::open).unwrap();
+    block_on(log.restore()).unwrap();
+    let reader = rusqlite::Connection::open(directory.path().join("log.db")).unwrap();
+    let read = "BEGIN; SELECT * FROM log WHERE key IS NULL";
+    reader.execute_batch(read).unwrap();
+    let backup = thread::spawn(move || {
+        // By default, a write waits for 5 s.
+        thread::sleep(Duration::from_secs(7));
+        drop(reader);
+    });
+    let written = block_on(log.write(put(1, 1).into()));
+    assert_eq!(written, Ok(()));
+    backup.join().unwrap();
 }
