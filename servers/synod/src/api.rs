@@ -88,6 +88,10 @@ pub(crate) struct Step {
     /// Their key, once the cluster has one.
     pub(crate) secret: Option<Secret>,
     /// Whether no entry has raised the limit of the keys in tables yet.
+    #[cfg_attr(
+        not(feature = "tables"),
+        allow(dead_code, reason = "only tables read it")
+    )]
     pub(crate) has_short_keys: bool,
     /// Whether the default of `Replicated::apply` has made this context.
     pub(crate) is_implicit: bool,
