@@ -75,7 +75,8 @@ async fn a_copy_of_some_directories_never_reaches_the_original() {
             until(is_apart).await;
             let members = server.members().await.unwrap();
             assert!(members.iter().eq(new.parse::<Members>().unwrap().iter()));
-            assert_eq!(server.name(Members::id("c")), "c");
+            // A background task takes the names from the list.
+            until(async || server.name(Members::id("c")) == "c").await;
         }
         until(async || capture.count("has only new addresses") == 2 * starts).await;
 
