@@ -15,7 +15,6 @@ stories! {
     a_peer_that_is_ahead_and_cannot_lead_only_delays_the_election
     a_peer_that_has_caught_up_since_the_link_began_is_heard
     a_leader_that_has_joined_since_the_crash_is_heard_at_once
-    a_later_vote_after_a_gap_does_not_pass_for_the_missed_writes
     a_sole_founder_without_its_disk_stops_when_a_former_peer_calls
     the_last_voter_of_a_cluster_is_no_sole_founder
     a_sole_founder_keeps_its_data_when_a_stranger_calls
@@ -181,22 +180,28 @@ fn a_leader_that_has_joined_since_the_crash_is_heard_at_once<L: Open>() {
     assert!(cluster.committed(c) >= written);
 }
 
-/// On Paxos, C votes for the last slot before it has fetched the earlier ones.
-fn a_later_vote_after_a_gap_does_not_pass_for_the_missed_writes<L: Open>() {
+/// C votes for the last slot before it has fetched the earlier ones.
+#[test]
+fn on_paxos_a_vote_after_a_gap_does_not_pass_for_the_missed_writes() {
     for seed in 0..6 {
-        let (mut cluster, [a, b, c]) = formed::<L>(seed);
+        let (mut cluster, [a, b, c]) = formed::<MultiPaxos>(seed);
         cluster.crash(c);
         let copy = cluster.image(a);
         write_at_once(&mut cluster, a);
-        cluster.0.lose_unless(move |it| {
-            it.to != n(c) || !format!("{:?}", it.message).contains("acknowledged")
-        });
+        let missed = format!("[{}..", cluster.0.status(a).last);
+        cluster
+            .0
+            .lose_unless(move |it| it.to != n(c) || !format!("{:?}", it.message).contains(&missed));
         cluster.restart(c);
         cluster.0.propose(a, "later").unwrap();
         cluster.0.settle();
+        let (behind, ahead) = (cluster.0.status(c), cluster.0.status(b));
+        assert!(behind.last == ahead.last && behind.committed < ahead.committed);
+
         [a, c].into_iter().for_each(|id| cluster.crash(id));
         cluster.0.lose_unless(|_| true);
         race(&mut cluster, (a, copy), b, c);
+        assert!(!cluster.told(a, "Abstains"));
         assert_kept(&mut cluster, [a, b, c]);
     }
 }
